@@ -20,12 +20,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// handlers has everything that serves the requests of clients.
+// handlers holds the handlers of all APIs, and the state that they share.
 type handlers struct {
 	*request.Context // what the handlers of all APIs use
 
 	// These fields do not change once the broker accepts connections.
-	directed     controllerDirectedStore // the metadata store of the start, if its controller sends commands (ZooKeeper); else nil
+	directed     controllerDirectedStore // the store with which the broker started, if its controller sends commands (ZooKeeper); else nil
 	produces     *produce.Handlers
 	fetches      *fetch.Handlers
 	groupAPIs    *group.Handlers
@@ -36,8 +36,8 @@ type handlers struct {
 	methods      adminapi.Mux // the handlers of BarnabasAdmin
 	requestLog   *requestlog.Log
 	table        []api
-	apis         *apiIndex // the rows of the field table, indexed by API key
-	mayGainAPIs  bool      // the store may get [metadata.NewGroups] while the broker runs
+	apis         *apiIndex // the rows of table, indexed by API key
+	mayGainAPIs  bool      // the store may gain [metadata.NewGroups], and so the broker more APIs, while the broker runs
 
 	updates     replicaUpdates
 	apiVersions atomic.Pointer[protocol.APIVersionsResponse] // see apiVersionsResponse; never nil
@@ -94,9 +94,10 @@ var (
 // apiTable returns the APIs that this broker serves. Each API is served in all versions that Apache Kafka 3.9 or 4.4
 // supports, unless its row says otherwise.
 //
-// Requests of one connection do not overlap, unless their row says Pipelined. That is safe for Produce: a request has been
-// appended before the next one is, and then waits only for its acknowledgement. ListOffsets has read its offsets before it waits
-// for a confirmation. Multiplexed has an effect only on connections of other brokers.
+// A request starts only when all earlier requests of its connection have their responses, unless its row says Pipelined or Multiplexed
+// (see [network.API]). Pipelining is safe for Produce, because the appends still happen in order, and only the waits for acknowledgement
+// overlap. It is safe for ListOffsets, because a request reads its offsets before it waits for the proof of leadership. Multiplexed has
+// an effect only on connections from other brokers.
 //
 //nolint:funlen // a table with one row for each API
 func apiTable() []api {
@@ -154,7 +155,7 @@ func apiTable() []api {
 		{API: network.API{Key: protocol.KeyDescribeConfigs, Repeatable: true}, handle: func(h *handlers, r *network.Request) {
 			h.admin.HandleDescribeConfigs(r)
 		}, needs: needs(mayDescribeTopicConfigs, mayDescribeClusterConfigs, mayDescribeGroupConfigs,
-			mayDescribeTopic, mayDescribeGroup, mayDescribeCluster, mayDescribeTxn)}, // these four only for the names in incidents
+			mayDescribeTopic, mayDescribeGroup, mayDescribeCluster, mayDescribeTxn)}, // these four decide which names an incident may show
 		{API: network.API{Key: protocol.KeyAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterConfigs(r) },
 			needs: needs(mayAlterTopicConfigs, mayAlterClusterConfigs, mayAlterGroupConfigs, mayAlterCluster)},
 		{API: network.API{Key: protocol.KeyAlterReplicaLogDirs},
@@ -276,7 +277,7 @@ func newAPIIndex(rows []api) *apiIndex {
 
 func (x *apiIndex) lookup(key int16) *api { return x[network.Slot(key)] }
 
-// interceptAll replaces every handler in the table with the function intercept, which is passed the original handler.
+// interceptAll wraps every handler in the table. Each request then goes to intercept, together with its original handler.
 func (h *handlers) interceptAll(intercept func(r *network.Request, handle func(*network.Request))) {
 	for i := range h.table {
 		handle := h.table[i].handle

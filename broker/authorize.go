@@ -27,8 +27,9 @@ func NewAuthorizer(c config.Authorization) (acl.Authorizer, error) {
 		DryRun: c.DryRun, Groups: groups, ProtectedTopics: c.ProtectedTopics, BrokersProveSecret: c.BrokersProveSecret}), nil
 }
 
-// checkBrokersAreKnown returns an error if there are other brokers, and this one would deny their writes to the protected
-// topics. A broker that is alone writes these topics without a request.
+// checkBrokersAreKnown returns an error if the cluster has other brokers, and the authorizer cannot distinguish them from clients. This
+// broker would then deny their writes to the protected topics, which only brokers may write. A single broker is not affected, because it
+// writes to these topics directly, without a request.
 func (b *Broker) checkBrokersAreKnown() error {
 	if !b.opts.Clustered || b.ACLs == nil || !b.ACLs.CannotDistinguishBrokersFromClients() {
 		return nil
@@ -43,21 +44,24 @@ func (b *Broker) checkBrokersAreKnown() error {
 	return nil
 }
 
-// applySecurityChanges applies changes of ACLs, groups of principals, quotas and delegation tokens.
+// applySecurityChanges applies the changes in d to the quotas, the delegation tokens, the ACLs, and the groups to which principals
+// belong.
 func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) {
 	b.applyQuotaChanges(d, image)
 	if removed := b.security.Apply(d, image); removed != nil {
 		b.admin.CloseTokenSessions(removed)
 	}
 	if b.ACLs != nil && ApplyPermissions(b.ACLs, d.ACLsAdded, d.ACLsRemoved, d.Before, image) {
+		// Fetch sessions and share sessions remember what they have authorized. The new count makes them authorize again; see
+		// request.AccessView. It must change before the waiting fetches are woken, or they would still use the old decisions.
 		b.PermissionChanges.Add(1)
 		b.fetches.WakeSessions()
 		b.shares.WakeSessions()
 	}
 }
 
-// ApplyPermissions applies a change of the ACLs, and the change of the groups of principals between two images, to an authorizer
-// in one step. It reports whether there was a change.
+// ApplyPermissions updates an authorizer with the added and removed ACLs, and with any change of barnabas.acl.principal.groups between
+// the two images. Both changes take effect in one step, so no request sees only one of them. It reports whether anything has changed.
 func ApplyPermissions(a *acl.StandardAuthorizer, added, removed []*metadata.ACL, before, after *metadata.Image) bool {
 	old, wasSet := before.Config(metadata.BrokerResource, "")[config.PrincipalGroupsKey]
 	text, isSet := after.Config(metadata.BrokerResource, "")[config.PrincipalGroupsKey]

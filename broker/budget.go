@@ -6,7 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// budgetUsage returns the use of the budget, with the name of a principal for each owner.
+// budgetUsage returns how much of the coordinators' memory budget each principal uses. State without an owner is listed under the
+// anonymous principal.
 func (b *Broker) budgetUsage() limit.Usage {
 	usage := b.budget.Usage()
 	for i := range usage.Owners {
@@ -17,7 +18,8 @@ func (b *Broker) budgetUsage() limit.Usage {
 	return usage
 }
 
-// writeBudgetMetrics names no principal, because the metrics may be readable without a login. The incident does.
+// writeBudgetMetrics writes the metrics of the coordinators' memory budget. They name no principal, because metrics may be readable
+// without a login. Operators find the name in the incident about the budget.
 func (b *Broker) writeBudgetMetrics(w *exposition.Writer) {
 	usage := b.budget.Usage()
 	var largest int64

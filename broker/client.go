@@ -24,7 +24,7 @@ type client struct {
 	conn *network.Conn
 
 	produces  produce.Connection // used only by the goroutine that reads the connection's requests
-	workBegan time.Time          // of the present request; only that goroutine uses it too
+	workBegan time.Time          // when the work on the current request began; used only by the same goroutine
 	committer group.Committer
 
 	tracking tracking.Conn
@@ -44,13 +44,17 @@ func (c *client) API(key int16) *network.API {
 // Handle implements [network.ConnHandler]. It passes a request to its API's handler.
 func (c *client) Handle(r *network.Request) {
 	r.StartWorkClock(&c.workBegan)
+	// An OffsetCommit is audited only if it resets offsets, so that must be decided before AuditBegin.
 	if r.Key == protocol.KeyOffsetCommit {
 		c.Reset = c.h.groupAPIs.CheckReset(r, &c.committer)
 	}
+	// With barnabas.audit.fail.closed, an administrative request must not run unless its audit entry has been written.
 	if err := c.h.admin.AuditBegin(r); err != nil {
 		r.HangUp(err)
 		return
 	}
+	// Consecutive Produce requests may have been collected, so that they can be appended together. Append them before a request of
+	// another API runs, because requests take effect in the order of their arrival.
 	if r.Key != protocol.KeyProduce {
 		c.produces.Flush()
 	}
@@ -59,6 +63,7 @@ func (c *client) Handle(r *network.Request) {
 	c.tracking.Begin(r)
 	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
+		// The handler may have responded, and r may already be in use for another request. So do not read r here.
 		c.UseTime(c.conn.Session(), c.conn.ClientID(), c.workBegan)
 	}
 }
@@ -122,7 +127,8 @@ func (h connectionHandler) ConnectionDelay(address netip.Addr) time.Duration {
 	return h.Quotas.RecordConnection(address, time.Now())
 }
 
-// Authenticated implements [network.Handler]. It records an authentication in the audit log.
+// Authenticated implements [network.Handler]. It records an authentication in the audit log. For a successful login, it returns an error
+// if [audit.Log.Record] does. A failed login is recorded in the background.
 func (h connectionHandler) Authenticated(c *network.Conn, a *network.Authentication) error {
 	if !h.Audit.Enabled() {
 		return nil

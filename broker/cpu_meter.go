@@ -12,14 +12,14 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
-// cpuMeter measures the idle share of the available CPU time. It replaces the idle share of Apache Kafka's
-// thread pools as the measure of how much more load a broker could take. In this broker the same threads read, handle and
-// handle requests, and they use CPU time only while there is work.
+// cpuMeter measures which share of the available CPU time the process leaves idle. That shows how much more load the broker could take.
+// Apache Kafka reports the idle share of its thread pools for this purpose. This broker has no such pools: the same threads do all the
+// work, and they use CPU time only while there is work.
 type cpuMeter struct {
 	isOn bool // constant after begin
 
 	mu           sync.Mutex
-	older, newer cpuSample // two samples, taken at least meterWindow apart
+	older, newer cpuSample // equal after begin; later at least meterWindow apart
 }
 
 type cpuSample struct {
@@ -81,8 +81,7 @@ func availableCPUs() float64 {
 	return count
 }
 
-// cgroupCPULimit returns the lowest CPU limit, in processors, of a control group and its parents. The result is capped at
-// the argument most.
+// cgroupCPULimit returns the lowest CPU limit, in processors, of a control group and its parents. It returns most if no limit is lower.
 func cgroupCPULimit(root, group string, most float64) float64 {
 	for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
 		if content, err := os.ReadFile(filepath.Join(root, dir, "cpu.max")); err == nil { // "150000 100000", or "max 100000"

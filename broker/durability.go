@@ -9,12 +9,13 @@ import (
 
 const durableKey = "barnabas.durable"
 
-// stateTopics hold state that belongs to the records of other topics: their transactions, the positions of their readers,
-// and their schemas. A topic's records are only as durable as that state. After a power cut that keeps the records of a
-// transaction and loses its entry in __transaction_state, no coordinator would ever end the transaction.
+// stateTopics hold state that belongs to the records of other topics: their transactions, the offsets of their consumers, and their
+// schemas. That state must be as durable as the records. For example, if a power cut kept the records of a transaction and lost its entry
+// in __transaction_state, no coordinator would ever end the transaction.
 //
-// So a state topic without its own barnabas.durable gets the highest value of any topic. The rule is by topic and not by
-// write, because followers have to sync too and do not decode what they copy.
+// So if barnabas.durable is not set on a state topic, the topic gets the highest value that is set on any topic. That value applies to
+// every write to the state topic, even if the write concerns no durable topic. Followers must sync too, and they cannot distinguish the
+// writes, because they do not decode the records that they copy.
 var stateTopics = []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic, metadata.SchemasTopic}
 
 // durabilityOf returns the value of barnabas.durable that holds for a topic. It may be called from any goroutine.
@@ -27,8 +28,8 @@ func (b *Broker) durabilityOf(image *metadata.Image, topic string) log.Durabilit
 	return max(durable, log.Durability(b.highestDurability.Load()))
 }
 
-// updateHighestDurability brings Broker.highestDurability up to date with a metadata change, and reports whether it has
-// changed. It looks at all topics only if the change touches barnabas.durable of one.
+// updateHighestDurability updates Broker.highestDurability after a metadata change, and reports whether the value has changed. It scans
+// all topics only if d changes barnabas.durable for some topic.
 func (b *Broker) updateHighestDurability(d *metadata.Delta) (changed bool) {
 	if !slices.ContainsFunc(d.Configs, func(r metadata.ConfigResource) bool {
 		return r.Type == metadata.TopicResource && d.Before.Config(r.Type, r.Name)[durableKey] != d.After.Config(r.Type, r.Name)[durableKey]
@@ -38,7 +39,8 @@ func (b *Broker) updateHighestDurability(d *metadata.Delta) (changed bool) {
 	highest := log.DurableOff
 	for _, topic := range d.After.ConfigNames(metadata.TopicResource) {
 		overrides := d.After.Config(metadata.TopicResource, topic)
-		// The other state topics hold nothing that belongs to schemas.
+		// The schemas topic does not count. Its records need no state in the other state topics, so making it durable need not make them
+		// durable.
 		if _, isSet := overrides[durableKey]; isSet && topic != metadata.SchemasTopic {
 			highest = max(highest, b.Config().TopicDurability(overrides))
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Identity says who uses a connection.
+// Identity describes the client that uses a connection.
 type Identity struct {
 	trafficapi.Name
 	Software, Version string
@@ -18,18 +18,18 @@ type Identity struct {
 	IsRepresented     bool // a node has opened the connection for a user of its HTTP listeners
 }
 
-// Conn counts for one connection. It counts nothing before Identify. Only the goroutine that reads the connection may call Identify,
-// Begin and Close.
+// Conn adds the requests of one connection to its client's row in the [Table]. It counts nothing until Identify is called. Only the
+// goroutine that reads the connection may call Identify, Begin and Close.
 type Conn struct {
-	isClosed *atomic.Bool // apart from the Conn, so that a flow does not keep that in memory
+	isClosed *atomic.Bool // a separate allocation, so that a flow can point to it without keeping the whole Conn in memory
 	table    *Table
 	current  atomic.Pointer[Identity] // a copy of identity, for other goroutines
 	row      atomic.Pointer[row]
-	lastFlow atomic.Pointer[flow]
+	lastFlow atomic.Pointer[flow] // caches the last result of Table.flowOf
 
 	identity       Identity
-	opened, joined int64 // intervals
-	sharesRow      bool  // the table had no room for the name
+	opened, joined int64 // the intervals in which the connection was opened, and in which it got its current row
+	sharesRow      bool  // the table had no room for the client, so row is a shared row
 	produces       int
 	listenerBit    uint64
 }
@@ -43,7 +43,7 @@ func clipName(n trafficapi.Name) trafficapi.Name {
 	return trafficapi.Name{Principal: clip(n.Principal, maxNameBytes), ClientID: clip(n.ClientID, maxNameBytes), Host: n.Host}
 }
 
-// Identify sets the client for which the connection counts from now on.
+// Identify sets the client for which the connection's requests are counted from now on.
 func (c *Conn) Identify(who Identity) {
 	who.Name, who.Software, who.Version = clipName(who.Name), clip(who.Software, maxSoftwareBytes), clip(who.Version, maxSoftwareBytes)
 	if who != c.identity {
@@ -53,6 +53,7 @@ func (c *Conn) Identify(who Identity) {
 	}
 }
 
+// join moves the connection to the row for its identity. See Table.rowLocked for isLasting.
 func (c *Conn) join(isLasting bool) {
 	t, who := c.table, &c.identity
 	t.mu.Lock()
@@ -78,6 +79,7 @@ func (c *Conn) Begin(key int16) {
 	if key == protocol.KeyProduce {
 		c.produces++
 	}
+	// A connection in a shared row tries to get a row of its own, once in each interval.
 	if c.sharesRow && c.joined != c.table.interval.Load() {
 		c.join(true)
 	}
@@ -90,7 +92,7 @@ func (c *Conn) NoteRole(op acl.Operation) {
 	}
 }
 
-// HasOnlyRole reports whether all connections of the client have shown this role and no other. c may be nil.
+// HasOnlyRole reports whether op is the only role that NoteRole has noted on any connection of the client. c may be nil.
 func (c *Conn) HasOnlyRole(op acl.Operation) bool {
 	return c != nil && c.row.Load() != nil && c.row.Load().roles.Load() == 1<<op
 }
@@ -118,7 +120,8 @@ func (c *Conn) Finish(key int16, requestBytes, responseBytes int, throttle time.
 	}
 }
 
-// NoteRack notes the rack in which the client produces or consumes. The caller bounds the name, and never changes it.
+// NoteRack notes the rack in which the client produces or consumes. The row keeps the pointer, so the caller must limit the length of the
+// string, and must never change it.
 func (c *Conn) NoteRack(rack *string) {
 	if r := c.row.Load(); r != nil && (!r.isRackFresh.Load() || r.rackName() != *rack) {
 		r.isRackFresh.Store(true)
@@ -133,10 +136,11 @@ func (c *Conn) CountCrossRack(bytes int) {
 	}
 }
 
-// CountWrite counts records that the client has written. The table keeps the name, so the topic must exist. c may be nil.
+// CountWrite counts bytes of records that the client has written to a topic. The table keeps the topic's name, so the caller must have
+// checked that the topic exists. c may be nil.
 func (c *Conn) CountWrite(topic string, bytes int) { c.countFlow(flowKey{topic, true}, bytes) }
 
-// CountRead is CountWrite for records that the client has read.
+// CountRead is like CountWrite, for records that the client has read.
 func (c *Conn) CountRead(topic string, bytes int) { c.countFlow(flowKey{topic, false}, bytes) }
 
 func (c *Conn) countFlow(key flowKey, bytes int) {
@@ -173,8 +177,9 @@ func (c *Conn) Close(isByClient bool) {
 	t.mu.Lock()
 	r.open--
 	t.mu.Unlock()
-	// With acks=0, the broker closes the connection at each record that it rejects. Such a client connects again and again although
-	// it keeps one producer, so only its own closes count.
+	// Detect an application that creates a new producer for each record: it opens a connection, sends one or two Produce requests, and
+	// closes it. Only a close by the client counts. With acks=0, the broker itself closes the connection whenever it rejects a record, so
+	// a client with one long-lived producer can also reconnect again and again.
 	wasForOneRecord := isByClient && c.produces >= 1 && c.produces <= 2 && t.interval.Load()-c.opened <= 1
 	if wasForOneRecord && !c.identity.IsNode && !c.identity.IsRepresented {
 		t.noteShortConnection(c.identity.Name)

@@ -17,7 +17,7 @@ const (
 	maxRows          = 4096
 	maxPrincipalRows = 3072
 	maxOriginRows    = 1024 // an origin is a principal at one host
-	// Rows for many clients may exceed maxRows and maxPrincipalRows by spareRows.
+	// Shared rows, which stand for many clients, may exceed maxRows and maxPrincipalRows by spareRows.
 	spareRows = 256
 
 	maxFlows          = 16384
@@ -29,24 +29,27 @@ const (
 
 	// keptIntervals is how long a flow, or a row without connections, stays after its last traffic.
 	keptIntervals = 20
-	// An origin with more than maxDeparted rows of short-lived clients changes its client id. They become one row.
+	// If an origin has more than maxDeparted rows of short-lived clients, it probably uses a new client id each time. These rows are then
+	// merged into one.
 	maxDeparted = 16
 )
 
 // Table has the clients of a broker. Lock order: Table.mu, then row.mu or Table.troubleMu.
 type Table struct {
-	// Reviewer is set before the table is used. Without one, no notice ends early or has a grant.
+	// Reviewer must be set before the table is used. If it is nil, a notice does not end as soon as its cause is gone, and does not
+	// suggest an ACL.
 	Reviewer Reviewer
 
 	interval atomic.Int64 // the number of the present interval; changed with mu held
 	flows    atomic.Int64
-	// lacksFlowsUntil is the first interval in which all flows that found no room would have expired.
+	// lacksFlowsUntil is set when a flow finds no room in the table. It is the interval in which that flow would have expired. Until
+	// then, the table's flows may be incomplete.
 	lacksFlowsUntil atomic.Int64
 	newFlows        chan struct{}
 
 	mu           sync.Mutex
 	rows         map[trafficapi.Name]*row
-	origins      map[trafficapi.Name]int // numbers of rows
+	origins      map[trafficapi.Name]int // the number of rows of each origin
 	principals   map[string]*account
 	older, newer time.Time // when the previous and the present interval began
 
@@ -55,19 +58,20 @@ type Table struct {
 	failures   [pools]streakPool
 }
 
-// account is what one principal holds.
+// account counts the rows and flows of one principal.
 type account struct {
 	rows  int
 	flows atomic.Int64
 }
 
-// meter is a counter, with its values at Table.older and Table.newer. Table.mu guards those.
+// meter is a counter. Its fields older and newer are the values that it had at the times Table.older and Table.newer. Table.mu guards
+// these two fields.
 type meter struct {
 	atomic.Int64
 	older, newer int64
 }
 
-// advance begins an interval, and reports whether the counter has grown in the last.
+// advance begins a new interval, and reports whether the counter has grown in the interval that has ended.
 func (m *meter) advance() bool {
 	m.older, m.newer = m.newer, m.Load()
 	return m.older != m.newer
@@ -94,6 +98,8 @@ const (
 	meters
 )
 
+// row holds the counters of one client, which is a combination of principal, client id and host. In a shared row, some parts of the name
+// are [trafficapi.Many].
 type row struct {
 	name    trafficapi.Name
 	account *account
@@ -103,7 +109,7 @@ type row struct {
 	arrivals                        atomic.Uint64 // a bit for each listener; see Conn.NoteArrival
 	leaderLookup, coordinatorLookup lookup
 
-	rack        atomic.Pointer[string] // it expires with the rates, because the racks of networks can change
+	rack        atomic.Pointer[string] // expires like the rates, because the operator can assign a network to another rack
 	isRackFresh atomic.Bool            // the rack was noted in this interval
 
 	lastError lastError // guarded by Table.troubleMu
@@ -111,8 +117,8 @@ type row struct {
 	// Guarded by Table.mu.
 	example, software, version string
 	isNode                     bool
-	open, opened               int   // connections now, and ever
-	created, active            int64 // intervals
+	open, opened               int   // the connections that are open now, and that were ever opened
+	created, active            int64 // the intervals in which the row was created, and was last active
 
 	mu        sync.Mutex
 	flows     map[flowKey]*flow
@@ -134,7 +140,7 @@ type flow struct {
 	active int64               // the last interval with traffic
 	row    atomic.Pointer[row] // nil once the flow is removed
 
-	isClosed atomic.Pointer[atomic.Bool] // of a connection that has carried the flow
+	isClosed atomic.Pointer[atomic.Bool] // points to Conn.isClosed of a connection that has carried the flow
 }
 
 type flowKey struct {
@@ -163,8 +169,10 @@ func originOf(n trafficapi.Name) trafficapi.Name {
 	return n
 }
 
-// rowLocked returns the row of a name, or a row for many clients if there is no room. The last quarter of each limit is for
-// connections that have kept their name into another interval, so that ever new names do not lock those out.
+// rowLocked returns the row for a name, or a shared row if the table has no room for another row.
+//
+// The last quarter of each limit is reserved for lasting connections (isLasting), which have kept their name since an earlier interval.
+// Otherwise clients that keep changing their ids could fill the table, and long-lived clients would get no rows.
 func (t *Table) rowLocked(name trafficapi.Name, isLasting bool) *row {
 	quarters := 3
 	if isLasting {
@@ -182,7 +190,8 @@ func (t *Table) hasRoomLocked(name trafficapi.Name, inAll, forPrincipal int) boo
 	return len(t.rows) < inAll && (a == nil || a.rows < forPrincipal)
 }
 
-// sharedRowLocked returns the most specific row for many clients that exists or fits.
+// sharedRowLocked returns the most specific shared row that exists or has room. It first tries the row for the client's principal and
+// host, then the row for its principal, and last the row for all clients.
 func (t *Table) sharedRowLocked(client trafficapi.Name) *row {
 	name := originOf(client)
 	if t.rows[name] == nil && !t.hasRoomLocked(name, maxRows+spareRows/2, maxPrincipalRows+spareRows/4) {

@@ -22,10 +22,11 @@ type Client struct {
 	found    [kindCount]cachedSensor
 }
 
+// cachedSensor is the result of looking up a client's quota of one kind.
 type cachedSensor struct {
-	sensor *sensor
+	sensor *sensor // nil if the client has no such quota
 	bound  float64
-	known  bool
+	known  bool // the lookup has been done
 }
 
 // sensorAndLimit returns the sensor and the limit for the client's quota of the given kind. The sensor is nil if no such quota
@@ -51,14 +52,14 @@ func (c *Client) sensorAndLimit(m *Manager, kind Kind, user, clientID string, no
 	return f.sensor, f.bound
 }
 
-// dropSensor drops a sensor that the manager has removed.
+// dropSensor clears the cached sensor of a kind, so that the next use looks it up again.
 func (c *Client) dropSensor(kind Kind) {
 	c.mu.Lock()
 	c.found[kind] = cachedSensor{}
 	c.mu.Unlock()
 }
 
-// lockSensor returns the client's sensor with its lock held, nil if it has no quota.
+// lockSensor returns the client's sensor with its lock held, or nil if the client has no quota of this kind.
 func (c *Client) lockSensor(m *Manager, kind Kind, user, clientID string, now time.Time) *sensor {
 	for {
 		s, bound := c.sensorAndLimit(m, kind, user, clientID, now)
@@ -70,14 +71,18 @@ func (c *Client) lockSensor(m *Manager, kind Kind, user, clientID string, now ti
 			s.bound, s.lastMs = bound, m.elapsedMs(now)
 			return s
 		}
+		// The sensor was idle, and the manager has removed it since we cached it. Other connections of the client would get a new sensor,
+		// and would not see usage recorded in this one. So look it up again.
 		s.mu.Unlock()
 		c.dropSensor(kind)
 	}
 }
 
-// Record counts amount against the client's quota of the given kind, and returns how long the client must be throttled. For
-// the kind Request, that time is at most one quota window. ControllerMutation uses a token bucket, and Record spends the
-// tokens even if the balance is already negative (the client is "in debt"), whereas [Client.Admit] rejects the request.
+// Record counts amount against the client's quota of the given kind, and returns how long the client must be throttled. A negative amount
+// is a refund. For the kind Request, the result is at most Options.WindowSize.
+//
+// ControllerMutation uses a token bucket. If its balance is negative, the client is "in debt". Record spends the tokens even then,
+// whereas [Client.Admit] rejects the request.
 func (c *Client) Record(m *Manager, kind Kind, user, clientID string, amount float64, now time.Time) time.Duration {
 	s := c.lockSensor(m, kind, user, clientID, now)
 	if s == nil {
@@ -114,15 +119,15 @@ func (c *Client) Take(m *Manager, kind Kind, user, clientID string, amount float
 	return s.recordThrottle(ms)
 }
 
-// Admit spends amount of ControllerMutation if the client is not in debt. If it is, Admit reports false and returns the
-// time until the debt is paid.
+// Admit spends amount from the client's ControllerMutation quota, and returns the throttle time and true. If the client is already in
+// debt, Admit spends nothing, and returns the time until the debt is paid and false.
 func (c *Client) Admit(m *Manager, user, clientID string, amount float64, now time.Time) (time.Duration, bool) {
 	s := c.lockSensor(m, ControllerMutation, user, clientID, now)
 	if s == nil {
 		return 0, true
 	}
 	defer s.mu.Unlock()
-	s.spendTokens(m, 0, now)
+	s.spendTokens(m, 0, now) // only refills the bucket
 	if s.bucket.tokens < 0 {
 		return s.recordThrottle(s.bucket.throttleMs(s.bound)), false
 	}
@@ -136,8 +141,9 @@ func (s *sensor) spendTokens(m *Manager, amount float64, now time.Time) {
 	s.bucket.tokens = min(burst, s.bucket.tokens-amount)
 }
 
-// MaxFetchBytes returns how many bytes one fetch response may carry: as much as the quota allows in a whole window. It reports
-// false if there is no quota.
+// MaxFetchBytes returns how many bytes one fetch response may carry. That is what the quota allows in Options.Windows-1 samples, the
+// shortest time over which a rate is computed. [Client.Take] could reject a larger response even if the client had been idle.
+// MaxFetchBytes reports false if the client has no quota.
 func (c *Client) MaxFetchBytes(m *Manager, user, clientID string, now time.Time) (int64, bool) {
 	s, bound := c.sensorAndLimit(m, Fetch, user, clientID, now)
 	if s == nil {

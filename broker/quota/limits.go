@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Kind is what is limited.
+// Kind is the resource that a quota limits.
 type Kind uint8
 
 // The kinds of quota.
@@ -64,15 +64,21 @@ func namedQuota(name string) metadata.QuotaName { return metadata.QuotaName{Set:
 
 var byDefault = metadata.QuotaName{Set: true}
 
-// Find returns the bound of the most specific quota for a client, and the entity whose clients share it. A quota for a
-// user, default or not, is shared by all clients of that user. A quota for a user and a client id is for that pair
-// alone. A quota for a client id is shared by all clients with that id, whatever their user.
+// Find returns the bound of the most specific quota that applies to a client. ok is false if none applies. The result shared identifies
+// the clients whose usage is added up and compared with that bound:
+//
+//   - A quota for a user is shared by all clients of that user.
+//   - A quota for a user and a client id is shared by the clients with that user and that id.
+//   - A quota for a client id is shared by all clients with that id, whatever their user.
+//
+// A default quota applies to each user or client id separately.
 func (l *Limits) Find(kind Kind, user, clientID string) (bound float64, shared metadata.QuotaEntity, ok bool) {
 	of := l.byKind[kind]
 	if len(of) == 0 {
 		return 0, shared, false
 	}
 	u, c := namedQuota(user), namedQuota(clientID)
+	// The entries are in Kafka's order of precedence.
 	for _, try := range [...]struct{ entry, shared metadata.QuotaEntity }{
 		{metadata.QuotaEntity{User: u, ClientID: c}, metadata.QuotaEntity{User: u, ClientID: c}},
 		{metadata.QuotaEntity{User: u, ClientID: byDefault}, metadata.QuotaEntity{User: u, ClientID: c}},
@@ -93,7 +99,7 @@ func (l *Limits) Find(kind Kind, user, clientID string) (bound float64, shared m
 	return 0, shared, false
 }
 
-// FindIP returns the bound for an address's connections.
+// FindIP returns how many new connections per second an IP address may open. ok is false if it has no quota.
 func (l *Limits) FindIP(ip string) (bound float64, ok bool) {
 	of := l.byKind[ConnectionCreation]
 	if bound, ok = of[metadata.QuotaEntity{IP: namedQuota(ip)}]; !ok {

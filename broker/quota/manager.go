@@ -21,16 +21,15 @@ type Options struct {
 	WindowSize           time.Duration // quota.window.size.seconds; 1 s
 	ControllerWindows    int           // controller.quota.window.num; 11
 	ControllerWindowSize time.Duration // controller.quota.window.size.seconds; 1 s
-	// MaxSensors limits the number of sensors, each of which measures the usage of one quota entity, such as a client id.
-	// One client (a user at an address) may create up to MaxSensors of them, and all clients together twice as many. The
-	// limit is needed because clients choose their ids freely. A client's ids beyond the limit share one overflow sensor.
-	// The default is 10,000.
+	// MaxSensors limits the number of sensors, each of which measures the usage of one quota entity, such as a client id. The limit is
+	// needed because clients choose their ids freely. One client (a user at an address) may create up to MaxSensors sensors, and all
+	// clients together twice as many. The further ids of a client share one sensor, its overflow sensor. The default is 10,000.
 	MaxSensors int
 	// IdleAfter is how long the sensor of an idle client is kept. The default is one hour.
 	IdleAfter time.Duration
 }
 
-// Manager measures what clients use.
+// Manager holds the limits in force and the sensors of all clients. It is safe for concurrent use.
 type Manager struct {
 	opts   Options
 	began  time.Time
@@ -38,29 +37,29 @@ type Manager struct {
 
 	mu      sync.Mutex
 	sensors map[sensorKey]*sensor
-	places  limit.FairShare[limit.Client] // limits the sensors per client, except overflow sensors (see isOverflow)
+	places  limit.FairShare[limit.Client] // counts the sensors of each client against MaxSensors; overflow sensors do not count
 	lookMs  int64                         // the earliest time for the next search for idle sensors
 }
 
 type sensorKey struct {
 	kind   Kind
 	entity metadata.QuotaEntity
-	others limit.Client // for an overflow sensor, the client whose surplus ids share it; else zero
+	others limit.Client // set only for an overflow sensor: the client whose further ids share it
 }
 
 // sensor measures one kind of use, for all clients that share the quota.
 type sensor struct {
 	key   sensorKey
-	owner limit.Client
+	owner limit.Client // the client for which Manager.places counts this sensor
 
 	mu        sync.Mutex
 	window    rateWindow
 	bucket    tokenBucket
 	bound     float64
-	lastMs    int64
+	lastMs    int64 // when the sensor was last used; see Manager.elapsedMs
 	throttled int64 // how often a client was throttled
 	waitedMs  int64 // the total throttle time
-	dead      bool  // the manager has removed it; look it up again
+	dead      bool  // the manager has removed the sensor, so a Client that has cached it must look it up again
 }
 
 // NewManager returns a manager without limits.
@@ -87,7 +86,8 @@ func (m *Manager) Limits() *Limits { return m.limits.Load() }
 // appended.
 const maxClientIDBytes = 256
 
-// sensorOf returns the sensor for the key, and creates it if there is none. A new sensor is charged to the given owner.
+// sensorOf returns the sensor for the key, and creates it if there is none. A new sensor counts against the share of the client by. If
+// that client may create no more sensors, the result is an overflow sensor.
 func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *sensor {
 	if id := &key.entity.ClientID.Name; len(*id) > maxClientIDBytes {
 		*id = fmt.Sprintf("%s...%x", (*id)[:maxClientIDBytes], sha256.Sum256([]byte(*id)))
@@ -102,6 +102,8 @@ func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *senso
 		m.lookMs = nowMs + 1000 // otherwise each new client id would trigger a scan of all sensors
 	}
 	if !m.places.Take(by) {
+		// The client may create no more sensors, so it gets its overflow sensor. Many clients could fill the memory with overflow sensors
+		// too. So beyond a second limit, all further clients share a single sensor for each kind.
 		key = sensorKey{kind: key.kind, entity: metadata.QuotaEntity{User: namedQuota(by.Principal.Name)}, others: by}
 		if m.sensors[key] == nil && len(m.sensors) >= 4*m.opts.MaxSensors {
 			key = sensorKey{kind: key.kind}
@@ -115,8 +117,7 @@ func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *senso
 	return s
 }
 
-// isOverflow reports whether this is an overflow sensor, which is shared because the table had no room for separate
-// ones.
+// isOverflow reports whether this is the key of an overflow sensor; see Options.MaxSensors.
 func (k *sensorKey) isOverflow() bool {
 	return k.others != limit.Client{} || k.entity == metadata.QuotaEntity{}
 }
@@ -125,8 +126,8 @@ func (k *sensorKey) isOverflow() bool {
 // back, clients would be throttled until it had caught up.
 func (m *Manager) elapsedMs(now time.Time) int64 { return now.Sub(m.began).Milliseconds() }
 
-// Expire removes the sensors of clients that have been idle for Options.IdleAfter. The caller calls it from time to
-// time.
+// Expire removes the sensors that have not been used for Options.IdleAfter. The manager has no goroutine, so its owner must call Expire
+// periodically.
 func (m *Manager) Expire(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -155,8 +156,8 @@ func (m *Manager) Record(kind Kind, user, clientID string, amount float64, now t
 	return c.Record(m, kind, user, clientID, amount, now)
 }
 
-// RecordConnection counts a new connection from an address. If the connection exceeds the quota, it is not counted, and
-// RecordConnection returns how long to wait before closing it: at most one window.
+// RecordConnection counts a new connection from an address, and returns 0 if it is within the quota. Otherwise the connection is not
+// counted, and the result is how long the caller should wait before it closes the connection. That is at most Options.WindowSize.
 func (m *Manager) RecordConnection(ip netip.Addr, now time.Time) time.Duration {
 	bound, ok := m.limits.Load().FindIP(ip.String())
 	if !ok {
@@ -188,14 +189,14 @@ func (s *sensor) recordThrottle(ms int64) time.Duration {
 // Usage is what one sensor has measured.
 type Usage struct {
 	Kind      Kind
-	Entity    metadata.QuotaEntity // the user alone, if any, for an overflow sensor; see Options.MaxSensors
+	Entity    metadata.QuotaEntity // for an overflow sensor, it has at most the user; see Options.MaxSensors
 	Bound     float64
 	Rate      float64       // usage per second; for ControllerMutation, the tokens left
 	Throttled int64         // how often a client was throttled
 	Waited    time.Duration // the total throttle time
 }
 
-// Usages returns what all sensors have measured, those with the longest throttling first.
+// Usages returns the measurements of all sensors. The sensors with the longest total throttle time come first.
 func (m *Manager) Usages(now time.Time) []Usage {
 	m.mu.Lock()
 	all := make([]*sensor, 0, len(m.sensors))

@@ -12,14 +12,17 @@ import (
 // meterShards is the number of counters among which a ReplicationMeter spreads its writes.
 const meterShards = 16
 
-// ReplicationMeter measures the rate at which a broker copies throttled replicas, in one direction (KIP-73). All those replicas
-// share it, so Record locks only once in a millisecond; see docs/internals/locks.md.
+// ReplicationMeter measures the rate at which a broker copies throttled replicas, in one direction (KIP-73). It is safe for concurrent
+// use.
+//
+// All throttled replicas share one meter, so they would contend for a lock in Record. Therefore Record adds the bytes to one of several
+// atomic counters, and takes the lock only once per millisecond, to move them to the window. See docs/internals/locks.md.
 type ReplicationMeter struct {
-	began     atomic.Pointer[time.Time] // of the first call
-	pendingMs atomic.Int64              // the millisecond of the pending bytes; written with mu held
+	began     atomic.Pointer[time.Time] // the time of the first call of Record or Wait
+	pendingMs atomic.Int64              // the millisecond in which the pending bytes were recorded; written with mu held
 	pending   [meterShards]struct {
 		_     cpu.CacheLinePad
-		bytes atomic.Int64 // that are not in the window yet
+		bytes atomic.Int64 // recorded, but not yet moved to the window
 	}
 	_ cpu.CacheLinePad
 
@@ -42,7 +45,7 @@ func (c *ReplicationMeter) Record(bytes int64, now time.Time) {
 	c.pending[rand.N(meterShards)].bytes.Add(bytes)
 }
 
-// collectLocked moves the pending bytes to the window, and begins the millisecond ms.
+// collectLocked moves the pending bytes to the window. Bytes that are recorded afterwards belong to the millisecond ms.
 func (c *ReplicationMeter) collectLocked(ms int64) {
 	sum := int64(0)
 	for i := range c.pending {

@@ -9,8 +9,9 @@ type sample struct {
 	lastMs  int64 // when usage was last recorded
 }
 
-// rateWindow measures a rate over the latest samples, as Kafka's Rate does over a SampledStat. A new sample begins when
-// something is recorded after the end of the last one. So a sample before a pause may last longer than sizeMs.
+// rateWindow measures a rate over the latest samples, as Apache Kafka's classes Rate and SampledStat do. A new sample begins only when
+// usage is recorded at least sizeMs after the start of the current sample. So if a client pauses, its last sample covers more than
+// sizeMs.
 type rateWindow struct {
 	count   int   // quota.window.num
 	sizeMs  int64 // quota.window.size.seconds
@@ -41,8 +42,8 @@ func (w *rateWindow) record(nowMs int64, v float64) {
 	s.lastMs = nowMs
 }
 
-// rate returns the use per second, and the time in milliseconds over which it is computed. That time is at least count-1
-// whole samples, so that a burst after a pause does not look like a high rate.
+// rate returns the usage per second, and the time in milliseconds over which it is averaged. That time is at least count-1 whole samples.
+// Otherwise the first request after a pause would be divided by a very short time, and would look like a very high rate.
 func (w *rateWindow) rate(nowMs int64) (perSecond float64, overMs int64) {
 	total, oldest := 0.0, nowMs
 	for i := range w.samples {
@@ -70,8 +71,9 @@ func (w *rateWindow) throttleMs(nowMs int64, bound float64) int64 {
 	return clampMs((rate - bound) / bound * float64(over))
 }
 
-// tokenBucket is a token bucket, Kafka's measure for controller mutations. Unused tokens collect for up to the length of the
-// window and may be spent at once. A client may spend more than there are: then it is in debt.
+// tokenBucket measures controller mutations, as in Apache Kafka (KIP-599). Tokens are added at the rate of the quota, up to the amount
+// for all samples together, and a client may spend them all at once. It may also spend more tokens than there are. The balance is then
+// negative, and the client is in debt.
 type tokenBucket struct {
 	tokens float64
 	lastMs int64
@@ -94,7 +96,7 @@ func (b *tokenBucket) throttleMs(rate float64) int64 {
 	return clampMs(-b.tokens / rate * 1000)
 }
 
-// clampMs rounds to milliseconds that fit into a throttle_time_ms.
+// clampMs rounds ms, and limits it to the largest value of the int32 field throttle_time_ms.
 func clampMs(ms float64) int64 {
 	return int64(math.Round(min(ms, math.MaxInt32)))
 }

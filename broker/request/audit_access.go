@@ -13,22 +13,24 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// recordedAccesses is what the audit log has about the reads and writes of one connection.
+// recordedAccesses remembers which reads and writes of one connection are already in the audit log.
 type recordedAccesses struct {
-	mu       sync.Mutex // held while an entry is written, so that no other request of the connection gets ahead of the entry
+	mu       sync.Mutex // held while an entry is written, so that no other request of the connection accesses the topic before that
 	recorded map[access]bool
-	pruneAt  int       // the size of recorded at which deleted topics and former principals are dropped
-	failed   time.Time // when an entry could last not be written
+	pruneAt  int       // when recorded reaches this size, its keys for deleted topics and earlier logins are removed
+	failed   time.Time // when the write of an entry last failed
 }
 
+// access identifies a read or write that needs one audit entry per connection.
 type access struct {
-	principal auth.Principal // it can change, see barnabas.su.enable
-	token     string         // a re-authentication can change it
+	principal auth.Principal // a connection can change its principal; see barnabas.su.enable
+	token     string         // the id of the delegation token, which a re-authentication can change
 	topic     protocol.UUID
 	op        acl.Operation
 }
 
-// accessRetryPause keeps a request from waiting for a broken audit log once for each of its partitions.
+// accessRetryPause is how long a connection's accesses fail at once after an audit entry could not be written. Otherwise a request would
+// wait for the broken audit log once for each of its partitions.
 const accessRetryPause = 250 * time.Millisecond
 
 var errAccessNotRecorded = protocol.Errorf(protocol.ErrKafkaStorageError, "The access to the topic cannot be written to the audit log.")
@@ -38,10 +40,11 @@ func (c *Context) AuditsAccess(image *metadata.Image, topic string) bool {
 	return c.Audit.Enabled() && c.Config().TopicAuditsAccess(image.Config(metadata.TopicResource, topic))
 }
 
-// AuditAccess records the first read or write of a topic by a connection, if the topic has barnabas.audit.access. Handlers call
-// it after they have authorized op, and before they touch records. If it returns an error, they must respond with that.
+// AuditAccess records the first read or write of a topic by a connection, if barnabas.audit.access is set for the topic. Handlers call it
+// after they have authorized op, and before they read or write records. If it returns an error, they must respond with that error.
 //
-// For a follower op is ClusterAction, and there is no error: replication must not depend on the audit log.
+// For the fetch of a follower, op is ClusterAction. AuditAccess then neither waits nor fails, because replication must not depend on the
+// audit log.
 func (c *Context) AuditAccess(r *network.Request, image *metadata.Image, op acl.Operation, topic string) error {
 	if !c.AuditsAccess(image, topic) {
 		return nil
@@ -71,6 +74,8 @@ func (c *Context) AuditAccess(r *network.Request, image *metadata.Image, op acl.
 		a.failed = time.Now()
 		return errAccessNotRecorded
 	}
+	// A connection can outlive many topics and logins, so the map would grow without limit. Remove the keys that are no longer in use.
+	// The next scan comes only when the map has doubled, which keeps the average cost constant.
 	if len(a.recorded) >= a.pruneAt {
 		maps.DeleteFunc(a.recorded, func(old access, _ bool) bool {
 			return old.principal != key.principal || old.token != key.token || image.TopicByID(old.topic) == nil

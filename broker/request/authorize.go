@@ -25,8 +25,8 @@ type Permission struct {
 // incomplete entry in the table of APIs cannot go unnoticed.
 type Permissions [network.APISlots][]Permission
 
-// NodePrincipal is the principal of a node that has proved that it knows the cluster's secret. A client can have the same
-// principal only through a delegation token, which decideByClusterSecret checks for.
+// NodePrincipal is the principal of a node that has proved that it knows the cluster secret. A client can get the same principal only by
+// logging in with a delegation token that this principal owns. decideByClusterSecret does not treat such a client as a node.
 var NodePrincipal = auth.Principal{Type: "Node", Name: "cluster"}
 
 // Authorize reports whether the request's principal may do op to resource. A denial is logged
@@ -43,12 +43,13 @@ func (c *Context) Authorize(r *network.Request, op acl.Operation, resource acl.R
 	return d.Allowed
 }
 
-// Decide returns the decision on op and resource for the request's principal. It writes nothing to the log and the audit
-// log. Handlers use it in two cases:
+// Decide returns the decision on op and resource for the request's principal. It does not log or audit a denial. Handlers use it in two
+// cases:
 //
-//   - A response leaves out what the principal may not see. Handlers then check Allowed.
-//   - One of several permissions is enough. Handlers then check !Denied(), which is also false if only an ACL dry run
-//     lets the request pass, and call Authorize for the last permission.
+//   - The response leaves out the resources that the principal may not see. The handler then checks Decision.Allowed.
+//   - One of several permissions is enough. The handler calls Decide for all but the last, and checks !Denied(). If none passes, it calls
+//     Authorize for the last, which reports the denial. Allowed would be the wrong check here: it is also true in an ACL dry run, so the
+//     dry run would never report the denial.
 func (c *Context) Decide(r *network.Request, op acl.Operation, resource acl.Resource) acl.Decision {
 	if !c.isPermissionListed(r, op, resource.Type) {
 		return acl.Decision{}
@@ -74,8 +75,8 @@ func (c *Context) decide(r *network.Request, op acl.Operation, resource acl.Reso
 	return ClientOf(r).decisions.Authorize(c.ACLs, r.Session.Principal, r.Session.Host, op, resource)
 }
 
-// IsProtected reports whether a change of the topic needs an ACL with its name; see acl.Options.ProtectedTopics. Create or
-// Delete on the cluster does not stand in for that ACL.
+// IsProtected reports whether the topic may be changed only with an ACL that names it; see acl.Options.ProtectedTopics. For such a topic,
+// the permission Create or Delete on the cluster is not enough.
 func (c *Context) IsProtected(topic string) bool { return c.ACLs != nil && c.ACLs.Protects(topic) }
 
 // IsBetweenNodes reports whether a request counts as traffic between nodes: the API is one that nodes use, and the session
@@ -115,8 +116,8 @@ func (c *Context) isPermissionListed(r *network.Request, op acl.Operation, t acl
 	return false
 }
 
-// Operations returns the operations that the request's principal may do on a resource, as a bit field: bit n is set for
-// operation n.
+// Operations returns the operations that the request's principal may do on a resource, as a bit field: bit n is set for operation n. This
+// is the format of the authorized-operations fields in responses (KIP-430).
 func (c *Context) Operations(r *network.Request, resource acl.Resource) int32 {
 	var field int32
 	for _, op := range resource.Type.Operations() {
@@ -182,8 +183,8 @@ func Event(r *network.Request, kind audit.Kind, outcome audit.Outcome) audit.Eve
 		CorrelationID: r.CorrelationID, Token: r.Session.TokenID, Serial: r.Session.Certificate.Serial, Issuer: r.Session.Certificate.Issuer}
 }
 
-// AuditCreation records topics that a request creates as a side effect, as Metadata does with auto.create.topics.enable. The
-// outcome audit.Begun records the intention beforehand; if that call fails, the topics must not be created.
+// AuditCreation records topics that a request creates as a side effect, as Metadata does with auto.create.topics.enable. Before the
+// creation, the handler calls it with the outcome audit.Begun. If that call fails, the topics must not be created.
 func (c *Context) AuditCreation(r *network.Request, outcome audit.Outcome, names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -199,7 +200,8 @@ func (c *Context) AuditCreation(r *network.Request, outcome audit.Outcome, names
 	return c.Record(r, e)
 }
 
-// Record is [audit.Log.Record] for the event of a request, which waits for it with barnabas.audit.fail.closed.
+// Record writes the event of a request to the audit log; see [audit.Log.Record]. With barnabas.audit.fail.closed, it blocks until the
+// event is written, and that time does not count against the client's quota.
 func (c *Context) Record(r *network.Request, e audit.Event) (err error) {
 	if !c.Audit.FailClosed() {
 		return c.Audit.Record(e)

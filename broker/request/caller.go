@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// Caller is the client behind one request that does not use Kafka's protocol, such as an HTTP request. It has the permissions
-// of its principal, as on every other listener.
+// Caller is the client behind one request that does not use Kafka's protocol, such as an HTTP request. Its principal has the same
+// permissions as on a Kafka listener.
 type Caller struct {
 	Context    *Context
 	Principal  auth.Principal
@@ -23,7 +23,7 @@ type Caller struct {
 	Anonymous  bool   // the caller has not logged in, so its principal does not distinguish it from other callers
 	IsNode     bool   // the caller is this node, which applies its own configuration and may do everything
 
-	Certificate auth.CertificateID // that the caller has sent, for the audit log
+	Certificate auth.CertificateID // identifies the caller's TLS certificate in the audit log
 }
 
 // Client returns the key under which the caller's use of a shared limit is counted: its principal or, if it has not logged
@@ -35,8 +35,8 @@ func (c *Caller) Client() limit.Client {
 	return limit.ByPrincipal(c.Principal)
 }
 
-// UseTime charges working time to the caller's request_percentage quota under a client id. It returns how long the caller
-// has to wait, which is at most one quota window.
+// UseTime charges the working time d to the request_percentage quota of the caller's user and the given client id. It returns how long
+// the caller must be throttled, which is at most quota.window.size.seconds.
 func (c *Caller) UseTime(clientID string, d time.Duration) time.Duration {
 	client := quota.Client{Address: c.Host}
 	return client.Record(c.Context.Quotas, quota.Request, c.Principal.Name, clientID, d.Seconds()*100, time.Now())

@@ -16,39 +16,42 @@ type Client struct {
 	Usage   quota.Client // the client's usage of its quotas
 	// Activity counts what the client does. It is nil on a controller listener.
 	Activity *activity.Conn
-	// Reading is nil there too. Handlers use [ReadingOf].
+	// Reading observes what the client consumes. It is nil on a controller listener. Handlers use [ReadingOf].
 	Reading *reading.Conn
-	// Rack is nil there too, and on a broker without a rack.
+	// Rack counts the bytes that cross racks. It is nil on a controller listener, and on a broker without a rack.
 	Rack *RackMeter
 
-	// Follower is the id of the broker that fetches as a follower on this connection, plus one; 0 if
-	// none does.
+	// Follower is 1 plus the id of the broker that fetches as a follower on this connection. It is 0 if no follower does.
 	Follower atomic.Int32
 
-	// Redirections belongs to package fetch. It is empty until the client is first sent to another replica.
+	// Redirections holds state of package fetch. It is empty until a response first redirects the client to another replica.
 	Redirections atomic.Value
-	// ProofWaits belongs to that package too. It is empty until a fetch first lacks a proof of leadership.
+	// ProofWaits holds state of package fetch. It is empty until a fetch first has to wait for a proof that this broker still leads a
+	// partition; see [replication.Confirmation].
 	ProofWaits atomic.Value
 
-	// Name and version that the client software gives itself in ApiVersions (KIP-511); empty before that. Only the reading
-	// goroutine uses them.
+	// The name and version of the client software, as it has sent them in ApiVersions (KIP-511). They are empty before that request. Only
+	// the goroutine that reads the connection uses them.
 	SoftwareName, SoftwareVersion string
 
 	accesses atomic.Pointer[recordedAccesses] // nil until the client uses a topic that has barnabas.audit.access
 
 	decisions acl.Cache // caches the ACL decisions for the client's principal
-	// Exempt means that the request-time quota does not count the current request; see the function ExemptFromQuota. Only the
-	// reading goroutine uses it.
+	// Exempt means that the current request does not count against the request-time quota; see [ExemptFromQuota]. Only the goroutine that
+	// reads the connection uses it.
 	Exempt bool
-	// Reset is about the last OffsetCommit request. No other request of the connection starts before that has its response.
+	// Reset describes the latest OffsetCommit request. One field is enough, because the connection starts no other request until that
+	// request has its response.
 	Reset Reset
 }
 
-// Reset says whether an OffsetCommit request resets offsets, and so is audited.
+// Reset says whether an OffsetCommit request resets the offsets of a group, as an admin tool does. A reset is audited, and the ordinary
+// commit of a consumer is not. Both use the same request, so package group decides by the effect; see its CheckReset.
 type Reset struct {
-	IsCertain bool
-	Omitted   int64 // set with IsCertain: how many earlier commits were above the limit for audit entries
-	// Late is set in place of IsCertain if that is not known yet. It receives Omitted for a reset, and is closed otherwise.
+	IsCertain bool  // the request is audited as a reset
+	Omitted   int64 // set with IsCertain: how many earlier commits got no audit entry because of the rate limit
+	// Late is set instead of IsCertain while the decision is still being made in the background. If the commit turns out to be a reset,
+	// the channel receives the value for Omitted. Otherwise it is closed.
 	Late <-chan int64
 }
 
@@ -63,7 +66,7 @@ func ClientOfConn(c *network.Conn) *Client {
 	return c.Handler().(interface{ Shared() *Client }).Shared()
 }
 
-// ReadingOf returns what the broker observes of the consumer that has sent a request, or nil.
+// ReadingOf returns the broker's observations of the consumer that has sent a request. It returns nil on a controller listener.
 func ReadingOf(r *network.Request) *reading.Conn {
 	return ClientOf(r).Reading.Identify(r.Session.Principal, r.ClientID, r.Session.Host)
 }

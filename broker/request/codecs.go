@@ -9,10 +9,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// CodecWaiter returns what lets a request wait for its turn to decompress or compress a batch. It allocates nothing.
+// CodecWaiter returns the [limit.Waiter] with which a request waits for memory to decompress or compress a batch. It allocates nothing.
 func CodecWaiter(r *network.Request) limit.Waiter { return (*codecWaiter)(r) }
 
-// Codecs returns the bound within which a request decompresses or compresses the batches of a log.
+// Codecs returns the [protocol.CodecUser] through which a request must decompress or compress the batches of a log. It limits the memory
+// that all requests together use for that work.
 func Codecs(r *network.Request, l *log.Log) protocol.CodecUser {
 	codecs := l.Codecs(r.Session.Principal.Name)
 	codecs.Waiter = CodecWaiter(r)
@@ -21,7 +22,8 @@ func Codecs(r *network.Request, l *log.Log) protocol.CodecUser {
 
 type codecWaiter network.Request
 
-// WaitUntil implements [limit.Waiter]. The wait has no deadline, because it ends when the work before it has run.
+// WaitUntil implements [limit.Waiter]. The wait needs no deadline, because running work in the pool waits for nothing, and so always
+// ends.
 func (w *codecWaiter) WaitUntil(granted <-chan struct{}) {
 	(*network.Request)(w).Wait(network.ForService, network.OwnDeadline, func(context.Context) { <-granted })
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// WaitForProof returns the result of [replication.Confirmation.Settle]. It waits at most for the timeout, and never longer than
-// [replication.MaxProofWait].
+// WaitForProof blocks a request until each leadership in c is either confirmed or known to have a successor. It gives up after timeout or
+// [replication.MaxProofWait], whichever is shorter. The caller must check its partitions against the returned confirmation, which may be
+// a later attempt than c; see [replication.Confirmation.Settle].
 func WaitForProof(r *network.Request, c *replication.Confirmation, timeout time.Duration) *replication.Confirmation {
 	if !c.IsSettled() {
 		deadline := time.Now().Add(min(timeout, replication.MaxProofWait))

@@ -21,8 +21,8 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// Context gives request handlers access to the broker. The broker sets all fields before it accepts the first connection,
-// and none changes afterwards.
+// Context gives request handlers access to the broker. The broker sets the fields before it accepts the first connection, and does not
+// assign them again. The fields whose contents change, such as the atomic values, are safe for concurrent use.
 type Context struct {
 	NodeID   int32
 	Ctx      context.Context // ends when the broker stops
@@ -38,27 +38,29 @@ type Context struct {
 	Readings reading.Table
 	Metrics  Metrics
 	Deleted  DeletedNames
-	Creators sync.Map // of [trafficapi.Creator] by topic id; see [Context.NoteCreator]
+	Creators sync.Map // maps a topic id to a [trafficapi.Creator]; see [Context.NoteCreator]
 	// IsWithdrawn is true while the broker stays out of the cluster because its disk hangs. Package lifecycle sets it.
 	IsWithdrawn atomic.Bool
-	// FullTenants are the tenants that have reached max.stored.bytes, or nil. Package tenants keeps it current.
+	// FullTenants holds the tenants that have reached max.stored.bytes, or nil. Package tenants updates it.
 	FullTenants atomic.Pointer[tenant.Full]
-	// TenantGrowth counts what is written between two measurements of package tenants. It is nil without max.stored.bytes.
+	// TenantGrowth counts the bytes that producers have written since package tenants last measured the stored bytes. It is nil if
+	// max.stored.bytes is not set.
 	TenantGrowth atomic.Pointer[tenant.Growth]
 
 	Permissions Permissions // the permissions that each API's handler may check
 	Access      acl.Authorizer
 	ACLs        *acl.StandardAuthorizer // the same authorizer as Access if that uses ACLs, otherwise nil
-	ByProof     bool                    // the nodes have a cluster secret; see decideByClusterSecret
-	Audit       *audit.Log              // nil if there is none
+	ByProof     bool                    // the nodes recognize each other by a cluster secret; see decideByClusterSecret
+	Audit       *audit.Log              // nil if there is no audit log
 	LogLimiter  audit.LogLimiter        // rate-limits the log lines that clients can cause; see LimitedLogger
-	// PermissionChanges counts the changes of the ACLs and of the groups of principals, see [AccessView].
+	// PermissionChanges is incremented when the ACLs change, or the groups to which principals belong; see [AccessView].
 	PermissionChanges atomic.Int64
 	// OnDenial is called each time the authorizer denies an action, in the goroutine of the request. It may be nil.
 	OnDenial func(acl.Action, acl.Decision)
 }
 
-// LimitedLogger returns the logger for lines that a client can cause; see [loggers.Limited]. client is empty if it is not known.
+// LimitedLogger returns a rate-limited logger, for lines that a client can cause again and again. Lines with the same client, message and
+// detail count as repetitions; see [loggers.Limited]. client is empty if it is not known.
 func (c *Context) LimitedLogger(client, detail string) *slog.Logger {
 	return loggers.Limited(c.Logger, &c.LogLimiter, client, detail)
 }
@@ -66,12 +68,13 @@ func (c *Context) LimitedLogger(client, detail string) *slog.Logger {
 // Image returns the newest metadata.
 func (c *Context) Image() *metadata.Image { return c.Metadata.Image() }
 
-// IsStale reports whether the controller has fenced this broker because its metadata stays behind, or the broker is
-// withdrawn. In both cases its image may show leaderships that it has lost.
+// IsStale reports whether the cluster goes on without this broker. That happens if the controller has fenced the broker because its
+// metadata lags, or if the broker has withdrawn (see IsWithdrawn). Its image may then show it as the leader of partitions that it no
+// longer leads.
 func (c *Context) IsStale() bool { return c.IsWithdrawn.Load() || metadata.IsStale(c.Metadata) }
 
-// RoutingImage is Image for responses that send clients to brokers. A stale broker does not name itself in them, although its own
-// metadata has not arrived at its fencing.
+// RoutingImage is like Image, for responses that tell clients which broker to use, such as Metadata. The image of a stale broker may not
+// yet show that the broker is fenced. RoutingImage then marks the broker as fenced, so that it does not send clients to itself.
 func (c *Context) RoutingImage() *metadata.Image {
 	if c.IsStale() {
 		return c.Image().WithFenced(c.NodeID)
@@ -79,8 +82,11 @@ func (c *Context) RoutingImage() *metadata.Image {
 	return c.Image()
 }
 
-// RoutingState returns the state of a partition for such a response. A leader that is cut off from the metadata names the successor
-// that a witness has reported. Otherwise it would reject the requests of clients, and send them back to itself.
+// RoutingState returns the state of a partition, for responses that tell clients which broker to use.
+//
+// If this broker is cut off from the metadata, its image can name it as the leader although another replica has reported a new leader
+// (see [replication.Confirmation]). RoutingState then returns a copy that names the new leader. Otherwise this broker would reject a
+// client's requests, and then send the client back to itself.
 func (c *Context) RoutingState(topic *metadata.Topic, partition int32) *metadata.Partition {
 	state := topic.Partitions[partition]
 	if state.Leader != c.NodeID || len(state.Replicas) == 1 {

@@ -9,7 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 )
 
-// NoteCreator remembers who has created topics while others can be undeleted, because the new ones may have taken their names.
+// NoteCreator remembers which client has created the named topics. A new topic can take the name of a deleted topic that an operator
+// wants to undelete, and the report on deleted topics then names the creator. NoteCreator does nothing if no topic can be undeleted.
 func (c *Context) NoteCreator(r *network.Request, names ...string) {
 	image := c.Image()
 	if image.DeletedBytes() == 0 {

@@ -5,9 +5,11 @@ import "sync"
 // deletedNamesMax bounds DeletedNames: with more deletions than this, the oldest are forgotten.
 const deletedNamesMax = 1024
 
-// DeletedNames holds the names of topics that were deleted and have not been created again. A client that requests
-// metadata for such a topic most likely knew the old topic. As in Apache Kafka, the first response reports that the topic
-// is gone, before it can see a new topic with the same name.
+// DeletedNames holds the names of topics that were deleted and have not been created again. It is safe for concurrent use.
+//
+// A client that requests metadata for such a name most likely knew the old topic, and its request may create a new topic automatically.
+// As in Apache Kafka, the first response then still reports UNKNOWN_TOPIC_OR_PARTITION. So the client learns that the old topic is gone
+// before it sees the new one.
 type DeletedNames struct {
 	mu    sync.Mutex
 	names map[string]struct{}

@@ -2,7 +2,7 @@
 // and the broker's settings; the [Client] behind a request with its quotas and cached ACL decisions; and the error codes and
 // messages that responses carry.
 //
-// A handler package (broker/fetch, broker/produce and others) holds a *Context and never the
-// broker. All functions may be called by any number of goroutines, except where a comment says
-// that only the connection's reading goroutine may call one.
+// A handler package, such as broker/fetch or broker/produce, holds a *Context and never the broker itself. All functions are safe for
+// concurrent use, unless their comment says otherwise. An [ElementWriter] and the functions that take a request may be used only by the
+// goroutine that is handling that request.
 package request

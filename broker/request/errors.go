@@ -42,8 +42,8 @@ func MessageOf(err error) *string {
 	return nil
 }
 
-// LogLevelOf returns the level at which a failed request of a client is logged, and whether it is
-// logged at all. Package log reports a failed or full disk once, so requests do not.
+// LogLevelOf returns the level at which a request that has failed with code is logged. ok is false if it is not logged at all. A storage
+// error gets only the level DEBUG, because package log has already reported the failed or full disk.
 func LogLevelOf(code protocol.ErrorCode) (level slog.Level, ok bool) {
 	switch code {
 	case protocol.ErrUnknownServerError:
@@ -54,8 +54,8 @@ func LogLevelOf(code protocol.ErrorCode) (level slog.Level, ok bool) {
 	return 0, false
 }
 
-// LogDamage logs the file and the position if a read from the given offset has met a damaged batch. The client gets only the error
-// code, and asks again and again, so the line is rate-limited.
+// LogDamage logs the file and the position of a damaged batch, if err says that a read from offset has found one. The client gets only an
+// error code and keeps retrying, so the line is rate-limited.
 func (c *Context) LogDamage(err error, topic string, partition int32, offset int64) {
 	damaged, ok := errors.AsType[*log.CorruptBatchError](err)
 	if !ok {

@@ -9,10 +9,11 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// This file has the rules that hold for each request that returns records to a consumer: Fetch and ShareFetch.
+// This file has the rules that Fetch and ShareFetch have in common.
 
-// ConsumerFetchBytes returns how many bytes of records a consumer's fetch waits for, and how many it may return. They are what
-// the request asks for, within fetch.max.bytes and what the client's consumer_byte_rate allows in one response.
+// ConsumerFetchBytes returns how many bytes of records a consumer's fetch waits for (least), and how many it may return (most). It starts
+// from the values in the request, and lowers both to fetch.max.bytes and to the largest response that the client's consumer_byte_rate
+// allows. A larger response would always exceed the quota, so the client would never get its records.
 func ConsumerFetchBytes(r *network.Request, minBytes, maxBytes int32) (least, most int64) {
 	c := ClientOf(r)
 	most = min(int64(maxBytes), int64(c.Context.Config().Broker().Network.FetchMaxBytes))
@@ -22,8 +23,9 @@ func ConsumerFetchBytes(r *network.Request, minBytes, maxBytes int32) (least, mo
 	return min(int64(minBytes), most), most
 }
 
-// AddReadableBytes returns sum plus the bytes that a fetch could read from a log, of which at most maxBytes count. It returns
-// [log.EnoughBytes] if a longer wait would not add to the response.
+// AddReadableBytes adds the bytes that a fetch could read from one log, but at most maxBytes, to sum. A waiting fetch calls it for each
+// partition, to find out whether it has enough data. If waiting longer would not enlarge the response, the result is [log.EnoughBytes],
+// and further calls keep that value.
 func AddReadableBytes(sum int64, l *log.Log, offset int64, upTo log.UpTo, maxBytes int64) int64 {
 	if sum == log.EnoughBytes {
 		return sum
@@ -35,25 +37,27 @@ func AddReadableBytes(sum int64, l *log.Log, offset int64, upTo log.UpTo, maxByt
 	return sum + min(size, maxBytes)
 }
 
-// HasFetchQuotas reports whether any client has a consumer_byte_rate. If none has, a fetch need not compute its size.
+// HasFetchQuotas reports whether any consumer_byte_rate quota is set. If not, a fetch need not compute the size of its response.
 func (c *Context) HasFetchQuotas() bool { return c.Quotas.Limits().Any(quota.Fetch) }
 
-// About how many bytes a response to a fetch has besides its records: once, and for each partition.
+// The estimated bytes of a fetch response apart from its records: once for the response, and once for each partition.
 const (
 	fetchResponseOverhead  = 32
 	fetchPartitionOverhead = 48
 )
 
-// TakeFetchQuota charges records of some partitions to the client's consumer_byte_rate, and returns 0. If they exceed the quota,
-// it charges nothing and returns the throttle time. The records must not be sent then.
+// TakeFetchQuota charges a response with the given number of partitions and bytes of records to the client's consumer_byte_rate, and
+// returns 0. If the response would exceed the quota, TakeFetchQuota charges nothing and returns the throttle time. The caller must then
+// not send the records.
 func TakeFetchQuota(r *network.Request, partitions, recordBytes int) time.Duration {
 	c := ClientOf(r)
 	size := fetchResponseOverhead + partitions*fetchPartitionOverhead + recordBytes
 	return c.Usage.Take(c.Context.Quotas, quota.Fetch, r.Session.Principal.Name, r.ClientID, float64(size), time.Now())
 }
 
-// ReadOrder is the order in which the fetches of a session read its partitions. A partition that is new or has returned records
-// moves to the end, so a full response starves no partition (KIP-227). The session's lock guards it.
+// ReadOrder is the order in which the fetches of a session read its partitions. A partition moves to the end when it is added, and when
+// it has returned records. Otherwise the first partitions could fill every response, and the others would starve (KIP-227). The session's
+// lock guards the ReadOrder.
 type ReadOrder struct{ last Rank }
 
 // Rank is the place of a partition in a [ReadOrder].
@@ -65,5 +69,5 @@ func (o *ReadOrder) MoveToEnd(partition *Rank) {
 	*partition = o.last
 }
 
-// Compare sorts the partition that is read first to the front.
+// Compare returns a negative number if the partition with rank r is read before the other partition.
 func (r Rank) Compare(other Rank) int { return cmp.Compare(r, other) }

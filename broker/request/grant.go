@@ -13,14 +13,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxGrantBytes limits a suggested command, which must never be truncated.
+// maxGrantBytes is the longest command that is suggested. A longer command is left out, because it must never be shown truncated.
 const maxGrantBytes = 400
 
-// Denial is a denied action, as the reason of an error code.
+// Denial describes an action that the authorizer has denied. It is an error, so that it can be recorded as the reason for an error code
+// in a response.
 type Denial struct {
 	acl.Action
 	Decision acl.Decision
-	// IsProducer is a guess. Producers and consumers both begin with Metadata, which does not say what will follow.
+	// IsProducer is true if the client seems to be a producer; see isOfProducer. It is only a guess, because producers and consumers both
+	// begin with a Metadata request, which does not say what the client will do next.
 	IsProducer bool
 }
 
@@ -28,16 +30,18 @@ func (d *Denial) Error() string {
 	return fmt.Sprintf("%s on the %s is denied: %s", d.Operation.Name(), strings.ToLower(d.Resource.Type.Name()), d.Decision.Why())
 }
 
-// Grant is a way to allow what was denied.
+// Grant is a suggestion to the operator on how to allow a denied action.
 type Grant struct {
-	Text      string // what Command does, or why there is none
-	Command   string
-	Operation acl.Operation // that Command allows; 0 if it creates no ACL
+	Text      string        // what Command does, or why no command is suggested
+	Command   string        // a command line; may be empty
+	Operation acl.Operation // the operation that Command allows; 0 if Command creates no ACL
 }
 
-// Grants returns what the client needs to work on the resource, and not only for the denied request. There is at least one, and
-// the likeliest comes first. Clients choose the names, so a command is only for one principal with a login and one literal resource.
-// [Denial.PrefixAdvice] has the two exceptions.
+// Grants returns at least one suggestion, the most likely first. A suggestion covers the client's work on the resource, and not only the
+// denied request. For example, if a producer is denied Describe in Metadata, the suggestion is to allow Write.
+//
+// An operator may run a command without checking it, and the client has chosen the names in it. So a command applies only to one
+// principal that has logged in, and to one literal resource name. Only [Denial.PrefixAdvice] suggests prefixes.
 func (d *Denial) Grants() []Grant {
 	if reason := d.whyNoCommand(); reason != "" {
 		return []Grant{{Text: reason}}
@@ -67,8 +71,10 @@ func (d *Denial) Grants() []Grant {
 	return []Grant{grant(d.Operation, "allow "+d.Operation.Name())}
 }
 
+// whyNoCommand returns the advice for a denial for which no command can safely be suggested. It returns "" if a command can be.
 func (d *Denial) whyNoCommand() string {
-	// Commands trim names, and advice has its commands between backticks.
+	// A name is plain if it can safely appear in a command. The command line trims spaces from names, so the ACL would get another name.
+	// A backtick would end the quoted command in the text of the advice.
 	isPlain := func(name string) bool {
 		return name != "" && name != acl.Wildcard && name == strings.TrimSpace(name) && !strings.Contains(name, "`")
 	}
@@ -102,7 +108,8 @@ func (d *Denial) Advice() string {
 	return strings.Join(all, ", or ")
 }
 
-// explain makes the denial the reason of its error code, if the response gets that code.
+// explain records the denial as the reason for the authorization error of its resource type. It is used if the response has that error
+// code.
 func (d *Denial) explain(r *network.Request) {
 	name := d.Resource.Name
 	switch d.Resource.Type {
@@ -117,8 +124,9 @@ func (d *Denial) explain(r *network.Request) {
 	}
 }
 
-// isOfProducer guesses whether a Metadata request comes from a producer: by the client's other requests, or else by the defaults of
-// libraries. Java's consumers have the word in their id, and those of librdkafka create no topics.
+// isOfProducer guesses whether a Metadata request comes from a producer. If the client's other requests show that it only produces or
+// only consumes, that decides. Otherwise the guess relies on the defaults of client libraries: Java's consumers have "consumer" in their
+// client id, and librdkafka's consumers do not allow the automatic creation of topics.
 func isOfProducer(r *network.Request) bool {
 	req, isMetadata := r.Msg.(*kmsg.MetadataRequest)
 	if !isMetadata || ClientOf(r).Activity.HasOnlyRole(acl.Read) {

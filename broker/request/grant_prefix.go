@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-// separators end the words of a transactional id.
+// separators are the characters that separate the words of a transactional id.
 const separators = "-_.:/"
 
 var (
@@ -19,11 +19,13 @@ var (
 	generatedEnd = regexp.MustCompile(`([-_.:/]([0-9]+|(?i:[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12})))+$`)
 	// joinTopic matches the names of the topics that Kafka Streams creates for a join on a foreign key.
 	joinTopic = regexp.MustCompile(`-(?i:subscription-(registration|response))(-[0-9]+)?-topic$`)
-	// streamsClient matches the default client ids of Kafka Streams, which begin with its application.id. That is also its group.
+	// streamsClient matches the default client ids of Kafka Streams. The first submatch is the application.id, which is also the id of
+	// the application's consumer group.
 	streamsClient = regexp.MustCompile(`^(.+)-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}-(StreamThread-|admin$)`)
 )
 
-// streamsOperations are what Kafka Streams does to its internal topics. It deletes the records that it has repartitioned.
+// streamsOperations are the operations that Kafka Streams needs on its internal topics. Delete is among them because Kafka Streams
+// deletes the records of a repartition topic once it has processed them.
 var streamsOperations = []acl.Operation{acl.Read, acl.Write, acl.Create, acl.Delete, acl.DescribeConfigs}
 
 // isStreamsTopic reports whether a name is that of an internal topic of Kafka Streams.
@@ -46,8 +48,9 @@ func (d *Denial) mayNeedPrefix() bool {
 	return d.Resource.Type == acl.TopicResource && isOfStreams && isStreamsTopic(d.Resource.Name)
 }
 
-// PrefixHint returns a sentence that points from a grant for one name to [Denial.PrefixAdvice], or "". That advice reads all ACLs
-// and asks other brokers, so it is too costly for each denial.
+// PrefixHint returns a sentence that tells the operator where to get the result of [Denial.PrefixAdvice]. It returns "" if g has no
+// command, or if no prefix can be suggested for this denial. Log lines carry only this hint, because PrefixAdvice reads all ACLs and asks
+// other brokers, which is too costly for each denial.
 func (d *Denial) PrefixHint(g Grant) string {
 	if g.Command == "" || !d.mayNeedPrefix() {
 		return ""
@@ -56,22 +59,28 @@ func (d *Denial) PrefixHint(g Grant) string {
 		"`barnabas cluster status` suggests a safe one while it fails"
 }
 
-// Existing is what a cluster has under a prefix.
+// Existing lists the topics or transactional ids in the cluster whose names begin with a prefix.
 type Existing struct {
 	Names     []string
-	IsPartial bool // there may be more
+	IsPartial bool // Names may be incomplete
 	IsPending bool // the brokers have not been asked yet
 }
 
-// PrefixAdvice returns the advice for an application that generates the names of its resources, or "" if the denial has no such name.
-// earlier is another name that was denied to the principal, or "". existing returns the resources whose names begin with that of its
-// argument.
+// PrefixAdvice returns advice for an application that generates the names of its resources, and so needs a prefixed ACL. It returns "" if
+// the denied name does not look generated. earlier is another name that was denied to the same principal, or "". The function existing
+// returns the resources whose names begin with the name of its argument.
 //
-// A client chooses its names, and could so get the resources of others. Therefore only two kinds of prefix are suggested: the
-// configured part of a transactional id, and for the topics of Kafka Streams a group that the principal has been granted. The prefix
-// ends at a separator, and must overlap no ACL of another principal and no resource that the principal does not write already.
+// A client could choose a name so that the suggested prefix covers the resources of other applications. So only two kinds of prefix are
+// suggested:
+//
+//   - For a transactional id, the part before its generated ending.
+//   - For an internal topic of Kafka Streams, a prefix that begins with a consumer group that the principal may already read.
+//
+// The prefix ends with a separator. It must not overlap an ACL of another principal, and must not cover an existing resource that the
+// principal may not write yet.
 func (d *Denial) PrefixAdvice(clientID, earlier string, acls *acl.StandardAuthorizer, existing func(acl.Resource) Existing) string {
-	// With that option, a new ACL would take all names of its prefix away from the other principals.
+	// With allow.everyone.if.no.acl.found, a resource is open to all principals until it has an ACL. A new prefixed ACL would lock the
+	// other principals out of every name with that prefix.
 	if d.whyNoCommand() != "" || !d.mayNeedPrefix() || acls.Options().AllowEveryoneIfNoACLFound {
 		return ""
 	}
@@ -106,7 +115,9 @@ func (d *Denial) adviseOnTransactionalIDs(earlier string, acls *acl.StandardAuth
 	return d.describePrefix("allow a producer to Write and Describe", "transactional id", prefix, count, acl.Write)
 }
 
-// transactionalPrefix returns the part of an id that the other ids of the application share, with its separator, or "".
+// transactionalPrefix returns the prefix that id probably shares with the application's other transactional ids, or "". For example, it
+// returns "orders-" for "orders-17". If earlier is not empty and lacks that prefix, the result is the common beginning of both ids, up to
+// its last separator.
 func transactionalPrefix(id, earlier string) (prefix string) {
 	if at := generatedEnd.FindStringIndex(id); at != nil {
 		prefix = id[:at[0]+1]
@@ -126,6 +137,7 @@ func transactionalPrefix(id, earlier string) (prefix string) {
 	return prefix
 }
 
+// adviseOnStreamsTopics suggests the shortest safe prefix for the internal topics of a Kafka Streams application, or returns "".
 func (d *Denial) adviseOnStreamsTopics(acls *acl.StandardAuthorizer, existing func(acl.Resource) Existing) string {
 	name := d.Resource.Name
 	start := len(d.grantedGroup(acls))
@@ -133,7 +145,8 @@ func (d *Denial) adviseOnStreamsTopics(acls *acl.StandardAuthorizer, existing fu
 		return ""
 	}
 	foreign, found := d.foreignACLs(acls, name[:start+1]), existing(acl.Topic(name[:start+1]))
-	// The input and the output of the application may begin with its group too. A longer prefix then still covers one store.
+	// Internal topics begin with the application's group. But its input and output topics may begin in the same way, and the prefix must
+	// not cover them. So try longer and longer prefixes. A longer prefix can still cover the topics of one state store.
 	for end := start; end < len(name); end++ {
 		prefix := name[:end+1]
 		if name[end] != '-' || anyClaims(foreign, prefix) {
@@ -146,7 +159,8 @@ func (d *Denial) adviseOnStreamsTopics(acls *acl.StandardAuthorizer, existing fu
 	return ""
 }
 
-// adviseOnStreamsTopic is for an internal topic that gets no prefix. It saves the operator one round for each operation.
+// adviseOnStreamsTopic returns the advice for an internal topic of Kafka Streams for which no prefix is safe. It suggests all of
+// streamsOperations on that one topic. Otherwise the operator would grant one operation, only to see the next one denied.
 func (d *Denial) adviseOnStreamsTopic(clientID string, acls *acl.StandardAuthorizer, existing func(acl.Resource) Existing) string {
 	name, match := d.Resource.Name, streamsClient.FindStringSubmatch(clientID)
 	if match == nil || !strings.HasPrefix(name, match[1]+"-") {
@@ -165,8 +179,11 @@ func (d *Denial) adviseOnStreamsTopic(clientID string, acls *acl.StandardAuthori
 	return "allow Kafka Streams to manage this internal topic with `" + b.CreateCommand(streamsOperations[1:]...) + "`"
 }
 
-// grantedGroup returns the group with which the denied topic begins, if an ACL for the principal itself lets it read that group.
-// The ACL for * does not count. The longest literal name comes first, and then the shortest name that a prefix covers.
+// grantedGroup returns a consumer group that the principal may read, and with which the name of the denied topic begins. For example, it
+// can return "app" for "app-store-changelog". It returns "" if there is no such group.
+//
+// The ACL that allows the read must name the principal, and must not be for the resource name *. If several groups qualify, the result is
+// the longest that has a literal ACL, or else the shortest that a prefixed ACL covers.
 func (d *Denial) grantedGroup(acls *acl.StandardAuthorizer) (group string) {
 	name := d.Resource.Name
 	for end := 1; end < len(name); end++ {
@@ -184,13 +201,15 @@ func (d *Denial) grantedGroup(acls *acl.StandardAuthorizer) (group string) {
 	return group
 }
 
-// foreignACLs returns the ACLs of other principals that overlap a prefix of the denied name. For a topic these include the ACLs of
-// groups, because another application of Kafka Streams may not have created its topics yet.
+// foreignACLs returns the ACLs of other principals that overlap a prefix of the denied name. If the denied resource is a topic, the
+// result also includes ACLs on groups. Such a group may belong to another Kafka Streams application, which has not created its topics
+// yet.
 func (d *Denial) foreignACLs(acls *acl.StandardAuthorizer, prefix string) (foreign []*acl.Binding) {
 	own := d.Principal.String()
 	for b := range acls.Snapshot().Bindings() {
 		isForAll := b.PatternType == acl.Literal && b.ResourceName == acl.Wildcard
-		isOfMonitor := isForAll && (b.Operation == acl.Describe || b.Operation == acl.DescribeConfigs) // it lays claim to no name
+		// An ACL that only describes all resources, as monitoring tools need it, does not show that its principal owns any name.
+		isOfMonitor := isForAll && (b.Operation == acl.Describe || b.Operation == acl.DescribeConfigs)
 		isOfGroup := d.Resource.Type == acl.TopicResource && b.ResourceType == acl.GroupResource && !isForAll
 		counts := isOfGroup || (b.ResourceType == d.Resource.Type && !isOfMonitor)
 		isOfSameGroup := isOfGroup && b.ResourceName+"-" == prefix
@@ -205,13 +224,15 @@ func anyClaims(all []*acl.Binding, prefix string) bool {
 	return slices.ContainsFunc(all, func(b *acl.Binding) bool { return claims(b, prefix) })
 }
 
-// claims reports whether an ACL overlaps a prefix, or is for the members of a group from which Kafka Streams would derive the prefix.
+// claims reports whether an ACL suggests that names with the prefix belong to the ACL's principal. That is so if the ACL overlaps the
+// prefix. It is also so if the ACL is for reading a group "app" and the prefix begins with "app-", because Kafka Streams names its topics
+// in that way.
 func claims(b *acl.Binding, prefix string) bool {
 	isOfMember := b.ResourceType == acl.GroupResource && (b.Operation == acl.Read || b.Operation == acl.All)
 	return overlaps(b, prefix) || (isOfMember && strings.HasPrefix(prefix, b.ResourceName+"-"))
 }
 
-// overlaps reports whether an ACL covers a name with the prefix.
+// overlaps reports whether an ACL covers at least one name that begins with the prefix.
 func overlaps(b *acl.Binding, prefix string) bool {
 	if b.PatternType == acl.Prefixed {
 		return strings.HasPrefix(b.ResourceName, prefix) || strings.HasPrefix(prefix, b.ResourceName)
@@ -219,8 +240,9 @@ func overlaps(b *acl.Binding, prefix string) bool {
 	return strings.HasPrefix(b.ResourceName, prefix) || b.ResourceName == acl.Wildcard
 }
 
-// countOwn returns how many resources a prefix covers today, if all of them are the application's. A resource records no owner, so
-// that means that the principal may write to it, and that a topic is an internal one of Kafka Streams.
+// countOwn returns how many of the found resources begin with the prefix, and whether all of them belong to the application. Kafka
+// records no owner for a resource. So a resource counts as the application's if the principal may write to it and, for a topic, if it is
+// an internal topic of Kafka Streams. areOwn is false if found is incomplete.
 func (d *Denial) countOwn(acls *acl.StandardAuthorizer, found Existing, prefix string) (count int, areOwn bool) {
 	for _, name := range found.Names {
 		if !strings.HasPrefix(name, prefix) {
@@ -235,7 +257,8 @@ func (d *Denial) countOwn(acls *acl.StandardAuthorizer, found Existing, prefix s
 	return count, !found.IsPartial
 }
 
-// describePrefix names no existing resource, because the reader may lack the permission to see it.
+// describePrefix returns the text that suggests a prefixed ACL. The text gives only the number of existing resources, because its reader
+// may lack the permission to see their names.
 func (d *Denial) describePrefix(action, noun, prefix string, count int, operations ...acl.Operation) string {
 	b := d.allow(acl.Prefixed, prefix, operations[0])
 	today := "no existing " + noun

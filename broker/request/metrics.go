@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// Metrics has the counters of the handlers; [server.Server] has others. Counters only grow.
+// Metrics holds the counters that handlers update. The counters only grow.
 //
-// Each group of counters that every request of a kind writes has a cache line of its own. A handler adds to them once for
-// a request, not for each partition; see docs/internals/locks.md.
+// Many CPUs write these counters at the same time. So the counters that every Produce or Fetch writes are in groups, each on its own
+// cache line. For the same reason, a handler adds to them once per request, and not once per partition; see docs/internals/locks.md.
 type Metrics struct {
 	_          cpu.CacheLinePad
 	BytesIn    atomic.Int64 // bytes of records produced
@@ -33,8 +33,8 @@ type Metrics struct {
 	BytesRejected     atomic.Int64 // bytes of records that were rejected as too large
 	FailedProduce     atomic.Int64 // see CountFailedProduce
 	FailedFetch       atomic.Int64 // see CountFailedFetch
-	ProduceConversion atomic.Int64
-	FetchConversion   atomic.Int64
+	ProduceConversion atomic.Int64 // conversions of produced message sets (magic 0 and 1) to batches
+	FetchConversion   atomic.Int64 // conversions of fetched records to an older format
 
 	DeniedAuthorizations atomic.Int64
 }

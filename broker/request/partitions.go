@@ -31,7 +31,9 @@ func (c *Context) WhyNotHosted(topic string, n int32) error {
 func (c *Context) NameLeader(r *network.Request, topic string, partition int32, leader **protocol.LeaderIDAndEpoch, endpoints *[]protocol.NodeEndpoint) {
 	image := c.Image()
 	p := image.Partition(protocol.TopicPartition{Topic: topic, Partition: partition})
-	if p == nil || (p.Leader == c.NodeID && c.Replicas.Get(topic, partition) == nil) { // the controller has not notified this broker yet that it leads
+	// The image can name this broker as the leader before the controller has told it to create the replica. Give no hint then, because it
+	// would send the client straight back here.
+	if p == nil || (p.Leader == c.NodeID && c.Replicas.Get(topic, partition) == nil) {
 		return
 	}
 	*leader = &protocol.LeaderIDAndEpoch{LeaderID: p.Leader, LeaderEpoch: p.LeaderEpoch}

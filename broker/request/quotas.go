@@ -20,8 +20,9 @@ func ChargeQuota(r *network.Request, kind quota.Kind, amount float64) {
 	Throttle(r, c.Usage.Record(c.Context.Quotas, kind, r.Session.Principal.Name, r.ClientID, amount, time.Now()))
 }
 
-// UseTime charges the work on a request to the request-time quota. began is from [network.Request.StartWorkClock], so no wait
-// counts. The request's own response may have been sent by then, so the next response on the connection carries the throttle time.
+// UseTime charges the time since began to the request-time quota (request_percentage). began comes from [network.Request.StartWorkClock],
+// which leaves out the time that the request has spent waiting. The request's response may already have been sent, so UseTime does not
+// throttle the client. [ThrottleMs] does that for the next response on the connection.
 func (c *Client) UseTime(session *network.Session, clientID string, began time.Time) {
 	if !c.Context.Quotas.Limits().Any(quota.Request) {
 		return
@@ -31,19 +32,21 @@ func (c *Client) UseTime(session *network.Session, clientID string, began time.T
 	c.Usage.Record(c.Context.Quotas, quota.Request, session.Principal.Name, clientID, percent, now)
 }
 
-// ExemptFromQuota excludes a request from the request-time quota, as Apache does for requests between
-// brokers. Throttled replicas would fall out of sync. The handler calls it before it returns.
+// ExemptFromQuota excludes a request from the request-time quota, as Apache Kafka does for requests between brokers. If followers were
+// throttled, they would fall out of sync. The handler must call it before it returns.
 func ExemptFromQuota(r *network.Request) { r.Exempt, ClientOf(r).Exempt = true, true }
 
 // Throttle raises the throttle time of the request to at least d.
 func Throttle(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }
 
 // ThrottleMs returns the throttle time of the response in milliseconds, and stops reading from the connection for that time.
-// It is called once, before the connection's next request can start: when the response is encoded, or when a request of a
-// pipelined API begins to wait.
+//
+// It must be called once per request, and before the connection's next request can start. Usually that is when the response is encoded. A
+// pipelined request, such as Produce, lets the next request start earlier, so it calls ThrottleMs when it begins to wait.
 func ThrottleMs(r *network.Request) int32 {
 	if !r.Exempt && (r.Key != protocol.KeyFetch || r.Throttle == 0) {
-		// As on Apache, a fetch that is over its bandwidth quota is throttled for that alone.
+		// Charging 0 looks up the throttle time for the request time that the client has used so far. As in Apache Kafka, this is skipped
+		// for a fetch that is already throttled for its bytes.
 		ChargeQuota(r, quota.Request, 0)
 	}
 	if r.Throttle > 0 {
@@ -91,9 +94,9 @@ func RefundMutations(r *network.Request, partitions int) {
 	r.Throttle = c.Usage.Record(c.Context.Quotas, quota.ControllerMutation, r.Session.Principal.Name, r.ClientID, -float64(partitions), time.Now())
 }
 
-// MayCreate charges the partitions of a topic that a request creates as a side effect to the client's
-// controller_mutation_rate quota. It reports false if the client is over the quota. As on Apache, such a client is not
-// throttled: it asks for the topic again later.
+// MayCreate charges the partitions of a topic that a request creates as a side effect to the client's controller_mutation_rate quota. If
+// the client is over the quota, it charges nothing and reports false. As in Apache Kafka, the client is not throttled then; it will ask
+// for the topic again later.
 func MayCreate(r *network.Request, partitions int) bool {
 	c := ClientOf(r)
 	if !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {

@@ -2,10 +2,11 @@ package request
 
 import "github.com/barnabas-broker/barnabas/broker/network"
 
-// RackOf returns the rack of a client, or "" if it is unknown. The rack that the client has stated, its client.rack, comes before
-// that of its network. Behind a proxy, the address of the PROXY header counts.
+// RackOf returns the rack of a client, or "" if it is unknown. stated is the client.rack that the client has sent. If that is empty,
+// RackOf looks up the client's address in barnabas.client.racks. Behind a proxy, it uses the address in the PROXY header.
 //
-// A represented client, such as a REST consumer, has no rack by network: its connection comes from a broker, not from its address.
+// There is no lookup for a client that a broker represents, such as a REST consumer. Its Kafka requests come from that broker, so the
+// client's address does not say where the bytes go.
 func (c *Context) RackOf(session *network.Session, stated string) string {
 	if stated != "" || session.IsRepresented() {
 		return stated
@@ -13,8 +14,11 @@ func (c *Context) RackOf(session *network.Session, stated string) string {
 	return c.Config().Broker().ClientRacks.Of(session.Host)
 }
 
-// ReadRackOf returns the rack in which a consumer may be sent to a follower, or "". A follower's end can miss an acknowledged write.
-// A client has accepted that by its client.rack, and the operator for those of barnabas.client.racks.consumers.
+// ReadRackOf returns the rack whose followers a consumer may read from, or "" if it must read from the leader.
+//
+// A follower lags behind the leader, so a consumer that reads to the follower's end can miss a write that was already acknowledged. A
+// client accepts that by setting client.rack. A client without client.rack reads from followers only if the operator has listed it in
+// barnabas.client.racks.consumers.
 func (c *Context) ReadRackOf(r *network.Request, stated string) string {
 	if stated == "" && !c.Config().Broker().RackConsumers.Has(r.Session.Principal.Name, r.ClientID) {
 		return ""

@@ -8,9 +8,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// TrafficKind says what bytes between racks are for.
+// TrafficKind is the purpose of the bytes that a [RackMeter] counts.
 type TrafficKind int
 
+// The kinds of traffic. TrafficKinds is their number.
 const (
 	ProduceTraffic TrafficKind = iota
 	ReplicationTraffic
@@ -24,8 +25,8 @@ func (k TrafficKind) String() string {
 	return [...]string{"produce", "replication", "consume", "control"}[k]
 }
 
-// RackTraffic counts bytes in both directions, by the rack of the peer. Only the broker that has accepted a connection counts
-// it, so a sum over the brokers has each byte once.
+// RackTraffic counts the bytes sent to and received from peers that are in another rack (Other), or whose rack is not known (Unknown).
+// Only the broker that has accepted a connection counts its bytes, so a sum over all brokers counts each byte once.
 type RackTraffic struct {
 	Other, Unknown atomic.Int64
 }
@@ -38,13 +39,13 @@ type RackMeter struct {
 	activity *activity.Conn
 	own      string
 
-	stated string // client.rack, as of the last Fetch
-	broker int32  // the id of the peer, or -1 for a client
+	stated string // the client.rack in the last Fetch request
+	broker int32  // the peer's broker id, or -1 if the peer is a client
 
 	peer atomic.Pointer[rackPeer]
 }
 
-// rackPeer is immutable.
+// rackPeer describes the other end of a connection. It is immutable, so that other goroutines can read it through RackMeter.peer.
 type rackPeer struct {
 	rack     string // "" if it is unknown
 	isBroker bool
@@ -59,14 +60,16 @@ func (c *Context) NewRackMeter(conn *network.Conn, a *activity.Conn) *RackMeter 
 	return &RackMeter{context: c, conn: conn, activity: a, own: own, broker: -1}
 }
 
-// NoteRequest finds the rack of the peer again, because settings and registrations change.
+// NoteRequest is called at the start of each request. It looks up the peer's rack again, because barnabas.client.racks or the rack of a
+// broker may have changed.
 func (m *RackMeter) NoteRequest() {
 	if m != nil {
 		m.locate()
 	}
 }
 
-// NoteBroker notes that the peer is the broker with this id, or a client for -1. The caller has authorized a broker.
+// NoteBroker notes that the peer is the broker with this id, or a client if id is -1. Before it passes a broker id, the caller must have
+// checked that the peer is authorized to act as a broker.
 func (m *RackMeter) NoteBroker(id int32) {
 	if m != nil && m.broker != id {
 		m.broker = id
@@ -79,7 +82,8 @@ func (m *RackMeter) NoteStated(rack []byte) {
 	if m == nil {
 		return
 	}
-	rack = rack[:min(len(rack), len(m.own)+64)] // a shortened name still differs from m.own
+	// The client chooses the name, so limit its length. A truncated name is still longer than m.own, and cannot be mistaken for it.
+	rack = rack[:min(len(rack), len(m.own)+64)]
 	if string(rack) != m.stated {
 		m.stated = string(rack)
 		m.locate()
@@ -115,7 +119,7 @@ func (m *RackMeter) CountRequest(r *network.Request) {
 	m.count(peer, kind, m.conn.WireBytes(4+r.Outcome.RequestBytes)+m.conn.WireBytes(r.Outcome.ResponseBytes))
 }
 
-// CountFrame counts a frame of a replica stream. The argument is the size that precedes the frame.
+// CountFrame counts a frame of a replica stream. size excludes the frame's 4-byte length prefix.
 func (m *RackMeter) CountFrame(size int) {
 	if m != nil {
 		m.count(m.peer.Load(), ReplicationTraffic, m.conn.WireBytes(4+size))
@@ -128,7 +132,9 @@ func (m *RackMeter) count(peer *rackPeer, kind TrafficKind, bytes int) {
 		traffic.Unknown.Add(int64(bytes))
 		return
 	}
-	if kind != ControlTraffic { // the other connections of a consumer do not state its client.rack
+	// A consumer sends its client.rack only in Fetch requests. Its other connections, such as the one to its coordinator, may get another
+	// rack from their address, which must not overwrite the stated one.
+	if kind != ControlTraffic {
 		m.activity.NoteRack(&peer.rack)
 	}
 	if peer.rack != m.own {

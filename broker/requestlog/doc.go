@@ -1,6 +1,9 @@
-// Package requestlog logs finished requests: a few of the slow ones, and all while kafka.request.logger is at DEBUG.
+// Package requestlog logs finished requests. It logs a sample of the slow requests, and every request while kafka.request.logger is at
+// the level DEBUG.
 //
-// A line never has a record or a secret, because it takes from a request only numbers and the strings of an allow-list. A request
-// never waits for the log: one goroutine writes the lines, and those that find its queue full are counted and dropped. All
-// methods may be called from any goroutine.
+// A line never contains a record or a secret. From the body of a request it takes only numbers, booleans, topic ids, and the strings of
+// the fields on an allow-list.
+//
+// A request never waits for the log. It puts its line into a queue, and one goroutine writes the lines. If the queue is full, the line is
+// dropped and counted. All methods may be called from any goroutine.
 package requestlog

@@ -19,8 +19,8 @@ const (
 )
 
 const (
-	slowFrom     = 500 * time.Millisecond
-	slowInterval = time.Minute // between two lines about slow requests of one API
+	slowFrom     = 500 * time.Millisecond // a request that takes at least this long is slow
+	slowInterval = time.Minute            // the minimum time between two lines about slow requests of one API
 	queueLength  = 1024
 )
 
@@ -29,7 +29,7 @@ type Log struct {
 	all, slow *slog.Logger
 	opened    time.Time
 	lines     chan line
-	dropped   atomic.Int64 // since the last line
+	dropped   atomic.Int64 // lines dropped since the last line was written
 	limits    [network.APISlots]slowLimit
 }
 
@@ -38,7 +38,8 @@ type line struct {
 	attrs  []slog.Attr
 }
 
-// slowLimit limits the lines about one API. It takes no lock, because all requests are slow when the broker is overloaded.
+// slowLimit rate-limits the lines about slow requests of one API. It uses no lock, because on an overloaded broker every request is slow,
+// and all of them would contend for that lock.
 type slowLimit struct {
 	next    atomic.Int64 // the earliest time of the next line, in nanoseconds since Log.opened
 	skipped atomic.Int64
@@ -53,7 +54,7 @@ func (s *slowLimit) allow(now time.Duration) (skipped int64, ok bool) {
 	return s.skipped.Swap(0), true
 }
 
-// New returns a log that writes to the loggers with the names [AllName] and [SlowName], while [Log.Run] runs.
+// New returns a Log. all and slow are the loggers with the names [AllName] and [SlowName]. Nothing is written until [Log.Run] is called.
 func New(all, slow *slog.Logger) *Log {
 	return &Log{all: all, slow: slow, opened: time.Now(), lines: make(chan line, queueLength)}
 }
@@ -79,7 +80,8 @@ func (l *Log) Run(ctx context.Context) {
 
 func (l *Log) logsAll() bool { return l.all.Enabled(context.Background(), slog.LevelDebug) }
 
-// Begin is called before the handler of a request, which may change or drop the message.
+// Begin saves a summary of the request, if all requests are logged. It must be called before the handler, because the handler may change
+// or release the request's message.
 func (l *Log) Begin(r *network.Request) {
 	if l.logsAll() {
 		r.Summary = summarize(messageOf(r))
@@ -107,13 +109,14 @@ func (l *Log) enqueue(next line) {
 	}
 }
 
-// isSlow reports whether a request took long, apart from the waits that are intended or that an earlier request has caused.
+// isSlow reports whether a request took at least slowFrom. Two kinds of waiting do not count. One is the wait behind the responses of
+// earlier requests. The other is waiting that is part of the API, as when a Fetch waits for records or a JoinGroup for other members.
 func isSlow(key int16, o *network.Outcome) bool {
 	took := o.Total - o.Times[network.ResponseQueue]
 	switch key {
 	case protocol.KeyFetch, protocol.KeyShareFetch, protocol.KeyJoinGroup, protocol.KeySyncGroup:
 		took -= o.Times[network.Remote]
-	case protocol.KeySASLHandshake, protocol.KeySASLAuthenticate: // a rejection is delayed on purpose
+	case protocol.KeySASLHandshake, protocol.KeySASLAuthenticate: // the response to a failed login is delayed on purpose
 		return false
 	}
 	return took >= slowFrom
@@ -135,7 +138,8 @@ func attrsOf(r *network.Request) []slog.Attr {
 		millis("responseQueueMs", o.Times[network.ResponseQueue]),
 		millis("throttleMs", r.Throttle),
 	}
-	if r.API != nil { // the size of a login would show the length of its password
+	// r.API is nil for the requests of a login. Their size is left out, because it would reveal the length of the password.
+	if r.API != nil {
 		attrs = append(attrs, slog.Int("version", int(r.Version)), slog.Int("correlationId", int(r.CorrelationID)),
 			slog.Int("requestBytes", o.RequestBytes), slog.Int("responseBytes", o.ResponseBytes))
 	}

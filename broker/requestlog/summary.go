@@ -15,7 +15,7 @@ import (
 const (
 	maxNameRunes    = 249 // the longest name of a topic
 	maxSummaryBytes = 2000
-	maxDecodedBytes = 64 << 10 // this memory is not reserved
+	maxDecodedBytes = 64 << 10 // limits the memory for decoding a request again, because no memory pool counts it
 )
 
 // truncate returns a copy of the beginning of a string that a client has chosen.
@@ -31,7 +31,8 @@ func isPublicString(field string) bool {
 	return false
 }
 
-// messageOf returns the decoded request, or nil. Produce and Fetch have decoders of their own, so it decodes them once more.
+// messageOf returns the decoded request, or nil. Produce and Fetch have their own decoders, which do not set r.Msg. So messageOf decodes
+// these requests a second time, with the generic decoder.
 func messageOf(r *network.Request) kmsg.Request {
 	if r.Key != protocol.KeyProduce && r.Key != protocol.KeyFetch {
 		return r.Msg
@@ -65,11 +66,12 @@ func summarize(msg kmsg.Request) string {
 	return string(text)
 }
 
-// isPublic reports whether a field may be logged. Bytes never are: records, passwords, tokens and wrapped requests are bytes.
+// isPublic reports whether a field may be logged. A byte slice never may, because records, passwords, tokens and wrapped requests are
+// byte slices.
 func isPublic(field string, t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Bool, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		return field != "Version" // the line has it already
+		return field != "Version" // the line already has the attribute "version"
 	case reflect.String:
 		return isPublicString(field)
 	case reflect.Array:
@@ -82,7 +84,8 @@ func isPublic(field string, t reflect.Type) bool {
 	return false
 }
 
-// appendValue appends a value that may be logged. It stops soon after maxSummaryBytes.
+// appendValue appends the text form of v, without the fields that must not be logged. It skips the rest of a list once the text is longer
+// than maxSummaryBytes.
 func appendValue(text []byte, v reflect.Value) []byte {
 	separator := ""
 	switch v.Kind() {

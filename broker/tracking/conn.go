@@ -18,13 +18,15 @@ import (
 type Conn struct {
 	*request.Client
 
-	// What Activity was last told. Only the goroutine that reads the connection uses these.
+	// Only the goroutine that reads the connection uses these fields. knownSession and knownID are the session and the client id that
+	// were last reported to Activity.
 	knownSession  *network.Session
 	knownID       string
 	missingTopics []string // see noteMissingTopics
 }
 
-// Begin notes the start of a request. A client gets no row in the table before its login.
+// Begin notes the start of a request. It ignores an ApiVersions request before the login, so that a client gets a row in the table of
+// clients only once it has logged in.
 func (c *Conn) Begin(r *network.Request) {
 	if r.Key == protocol.KeyAPIVersions && !r.Conn.Authenticated() {
 		return
@@ -71,6 +73,7 @@ func (c *Conn) NoteSoftware(r *network.Request) {
 	}
 }
 
+// identify reports to Activity and Rack which client uses the connection, and whether that client is another node.
 func (c *Conn) identify(r *network.Request) {
 	s := r.Session
 	c.knownSession, c.knownID = s, r.ClientID
@@ -87,8 +90,9 @@ func (c *Conn) identify(r *network.Request) {
 	})
 }
 
-// brokerOfClientID returns 1 for broker-1 and for Apache Kafka's broker-1-fetcher-0, and -1 for other forms. Without a cluster secret, the
-// permissions alone do not distinguish a node from an application.
+// brokerOfClientID returns the broker id in the client id of a broker, or -1 for any other client id. For example, it returns 1 for
+// "broker-1", and for Apache Kafka's "broker-1-fetcher-0". The client id is needed if there is no cluster secret, because an application
+// may then have the same permissions as a node.
 func brokerOfClientID(id string) int32 {
 	rest, hasPrefix := strings.CutPrefix(id, "broker-")
 	number, _, _ := strings.Cut(rest, "-fetcher-")
