@@ -21,8 +21,8 @@ func (l *Log) Append(records []byte, opts AppendOptions) (AppendInfo, error) {
 	return group[0].Info, group[0].Err
 }
 
-// validateAppend checks the records of an append. If it returns no error and a.result has no batches, there is nothing to
-// append.
+// validateAppend checks the records of an append, and stores the batches to write in a.result. If it returns nil and a.result has no
+// batches, there is nothing to append.
 func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config, nowMs int64) error {
 	settings := validateSettings(l.partition, cfg, &a.Options, nowMs)
 	settings.Codecs = l.Codecs("")
@@ -44,8 +44,8 @@ func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config,
 	return nil
 }
 
-// Codecs returns the bound within which the batches of a principal's request are decompressed or compressed. All logs of a node
-// share it. The name is empty for the node itself.
+// Codecs returns the [protocol.CodecUser] through which a request of the named principal must decompress or compress batches. It limits
+// the memory for that work, with one pool for all logs of the node. principal is empty if the node works for itself.
 func (l *Log) Codecs(principal string) protocol.CodecUser {
 	return protocol.CodecUser{Pool: l.manager.codecs, Principal: principal}
 }
@@ -120,12 +120,12 @@ func (l *Log) noteEpochLocked(epoch int32, offset int64) error {
 	return err
 }
 
-// commitProducerStateLocked applies the batches just written to the producers' state.
+// commitProducerStateLocked applies the batches that were just written to the producer state. They were prepared before the write.
 func (l *Log) commitProducerStateLocked(producers *producer.StateManager, endOffset int64) error {
 	if err := producers.Commit(endOffset, (*activeTxnAppender)(l)); err != nil {
 		return err
 	}
-	// Most appends do not change the oldest open transaction, and pay only for this check.
+	// The first unstable offset can change only if the log has an unstable transaction now, or had one before. Most logs have none.
 	if _, unstable := producers.FirstUnstableOffset(); unstable || l.firstUnstable.Load() >= 0 {
 		l.updateFirstUnstableLocked()
 	}
@@ -147,14 +147,14 @@ type txnAppender struct {
 	segment *segment
 }
 
-// AppendAbortedTxn implements [AbortedTxnAppender]. The marker is in the log already. Without the index entry,
-// read_committed consumers would get the aborted records. So an entry that cannot be written for lack of disk space,
-// memory or descriptors is kept in memory and written later.
+// AppendAbortedTxn implements [AbortedTxnAppender]. When it is called, the abort marker is already in the log, so the index entry must
+// not be lost: read_committed consumers would get the aborted records. If the entry cannot be written for lack of disk space, memory or
+// file descriptors, it is kept in memory and written later.
 func (a txnAppender) AppendAbortedTxn(t AbortedTxn) error {
 	x := a.segment.txnIndex.Load()
 	if x == nil {
 		x = index.OpenTxn(a.log.fs(), a.segment.path(a.log.Dir(), txnIndexSuffix))
-		defer a.log.nameChanges.Add(1) // after Append has created the file
+		defer a.log.nameChanges.Add(1) // deferred, so that the change is counted only after x.Append has created the file
 	}
 	err := x.Append(t)
 	if err != nil && vfs.IsResourceShortage(err) {
@@ -168,14 +168,15 @@ func (a txnAppender) AppendAbortedTxn(t AbortedTxn) error {
 	return err
 }
 
-// AppendAsFollower appends batches fetched from the leader without changing them: their bytes, offsets and leader
-// epochs stay. It verifies their checksums first, and ignores a partial batch at the end. If the log has some of the
-// batches already, the error is an [OutOfOrderOffsetsError].
+// AppendAsFollower appends batches fetched from the leader without changing their bytes, offsets or leader epochs. It verifies their
+// checksums first, and ignores a partial batch at the end. If the first batch begins below the log end offset, the error is an
+// [OutOfOrderOffsetsError].
 //
-// leaderEpoch is the epoch of the leader that sent the batches. It must be the epoch of the log's current role.
-// Otherwise nothing is written and the error is [ErrStaleLeaderEpoch]. If one of the batches has a later epoch, that
-// batch and those after it are not written either, because the leader's log may have changed while it was read
-// (KAFKA-18723).
+// leaderEpoch is the epoch of the leader that sent the batches. It must be the epoch of the log's current role. Otherwise nothing is
+// written, and the error is [ErrStaleLeaderEpoch].
+//
+// If a batch has a later epoch than leaderEpoch, that batch and all batches after it are ignored. The leader's log may have changed while
+// the leader read it (KAFKA-18723).
 func (l *Log) AppendAsFollower(records []byte, leaderEpoch int32) (AppendInfo, error) {
 	set, err := l.checkReplicated(records, leaderEpoch)
 	if err != nil {
@@ -193,11 +194,13 @@ func (l *Log) AppendAsFollower(records []byte, leaderEpoch int32) (AppendInfo, e
 	return info, nil
 }
 
-// AppendFetched is like [Log.AppendAsFollower], for batches that were fetched from a source log starting at this log's end
-// offset. It also handles a first batch that begins before that offset. This happens if DeleteRecords has moved the source's
-// start offset into the middle of a batch: the batch's leader epoch then appears to begin at the start offset, so followers
-// truncate to the middle of the batch. In that case AppendFetched truncates this log to the beginning of the batch and
-// appends the whole batch. sourceStart is the log start offset of the source.
+// AppendFetched is like [Log.AppendAsFollower], for batches that were fetched from a source log starting at this log's end offset.
+// sourceStart is the log start offset of the source.
+//
+// It also handles a first batch that begins before this log's end offset. That can happen after DeleteRecords has moved the source's
+// start offset into the middle of a batch. The batch's leader epoch then appears to begin at the start offset, so a follower truncates to
+// the middle of the batch. But a fetch always returns whole batches. So AppendFetched truncates this log to the beginning of the batch,
+// and appends the whole batch.
 func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32) (AppendInfo, error) {
 	info, err := l.AppendAsFollower(records, leaderEpoch)
 	var early *OutOfOrderOffsetsError
@@ -226,11 +229,12 @@ type replicatedBatchesSummary struct {
 	lastOffset   int64
 	maxTimestamp int64
 	lastEpoch    int32
-	legacy       bool // some batch has magic 0 or 1
-	rollOffset   int64
+	legacy       bool  // some batch has magic 0 or 1
+	rollOffset   int64 // the base offset for a new segment, if this append needs one
 }
 
-// checkReplicated checks the batches' lengths, checksums and order.
+// checkReplicated checks the lengths, checksums and order of fetched batches. It stops without an error at a partial batch, or at a batch
+// of a later epoch than leaderEpoch. The summary covers the batches before that point.
 func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedBatchesSummary, error) {
 	set := replicatedBatchesSummary{firstOffset: -1, lastOffset: -1, maxTimestamp: noTimestamp, lastEpoch: -1}
 	for pos := 0; pos < len(records); {
@@ -269,8 +273,8 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedBatc
 		set.size = pos
 	}
 	if set.legacy {
-		// The first offset of a compressed legacy message set is known only after decompression. So if a new segment is
-		// rolled, use a lower bound for that offset: the offsets within one append are less than MaxInt32 apart.
+		// A new segment needs a base offset that is not above its first record. But the first offset of a compressed legacy message set
+		// is known only after decompression. So use a lower bound: the offsets within one append are less than MaxInt32 apart.
 		set.rollOffset = set.lastOffset - math.MaxInt32
 	}
 	return set, nil
@@ -304,6 +308,8 @@ func (l *Log) appendAsFollowerLocked(set replicatedBatchesSummary, records []byt
 	if err != nil {
 		return l.emptyAppendInfo(), err
 	}
+	// The producer state changes in two steps: it is prepared before the write, and committed after it. If the write fails, the prepared
+	// changes are discarded. Otherwise the state would describe batches that the log does not have.
 	err = l.prepareReplicatedLocked(producers, records)
 	if err == nil {
 		err = l.writeLocked(s, cfg, records, set.lastOffset)
@@ -315,9 +321,12 @@ func (l *Log) appendAsFollowerLocked(set replicatedBatchesSummary, records []byt
 		}
 		return l.emptyAppendInfo(), err
 	}
+	// The batches may include markers, which end transactions. So a verification that began before this append is no longer valid.
 	l.voidAllVerificationsLocked()
 	err = l.commitProducerStateLocked(producers, set.lastOffset+1)
-	if cfg.Mirror || l.IsFuture() { // these logs copy only what another log has accepted before
+	// A mirror or a future log copies batches that another log accepted earlier, perhaps long ago. So their producers may no longer be
+	// active; see producer_history.go.
+	if cfg.Mirror || l.IsFuture() {
 		l.noteCopiedLocked(set.lastOffset + 1)
 	}
 	return AppendInfo{
@@ -326,7 +335,8 @@ func (l *Log) appendAsFollowerLocked(set replicatedBatchesSummary, records []byt
 	}, err
 }
 
-// prepareReplicatedLocked records the leader epochs and the producers of batches that have been checked.
+// prepareReplicatedLocked adds the leader epochs of checked batches to the epoch cache, and prepares their changes to the producer state.
+// The caller must commit or discard these changes.
 func (l *Log) prepareReplicatedLocked(producers *producer.StateManager, records []byte) error {
 	for len(records) > 0 {
 		_, magic, size, err := protocol.PeekBatch(records)
@@ -381,6 +391,8 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 	l.snapshotBytes += int64(len(batches))
 	o.file.tail.Add(pos, batches)
 	o.tail.add(lastOffset+1, pos+int64(len(batches)))
+	// Publish the batches. Readers take no lock, and need a segment size and a log end offset that belong together. So endVersion is odd
+	// while the two change, and a reader that sees this tries again; see segmentsAndEnd.
 	l.endVersion.Add(1)
 	s.size.Store(pos + int64(len(batches)))
 	l.logEndOffset.Store(lastOffset + 1)
@@ -437,8 +449,7 @@ func (s *segment) indexWrittenBatches(x *activeIndexes, interval, pos int64, bat
 	return nil
 }
 
-// maybeAppendTimeEntry adds the segment's largest timestamp to the time index if it has grown since
-// the newest entry.
+// maybeAppendTimeEntry adds the segment's largest timestamp to the time index, if it is larger than the timestamp of the last entry.
 func (x *activeIndexes) maybeAppendTimeEntry(s *segment) {
 	s.timeDirty = false
 	largest := s.maxTimestamp.Load()
@@ -458,7 +469,8 @@ func (l *Log) openForAppendLocked(s *segment) (*openSegment, *activeIndexes, err
 		if o, err = l.acquireSegment(s, s.size.Load() == 0); err != nil {
 			return nil, nil, err
 		}
-		// The segment's own reference keeps the file open: an active segment is closed only with mu held.
+		// acquireSegment has taken a reference for us, which we do not need. The segment holds its own reference to the file, and an
+		// active segment is closed only with mu held.
 		o.file.release()
 	} else if !o.used.Load() {
 		o.used.Store(true)
@@ -470,7 +482,7 @@ func (l *Log) openForAppendLocked(s *segment) (*openSegment, *activeIndexes, err
 			return nil, nil, err
 		}
 		o.indexes.Store(x)
-		o.cache.Reset() // it may hold entries of the old file
+		o.cache.Reset() // the cache may hold index entries from before the indexes were loaded
 	}
 	return o, x, nil
 }
@@ -502,6 +514,7 @@ func (l *Log) loadIndexesLocked(s *segment) (*activeIndexes, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The time index is always written first, so that its file is never behind the file of the offset index.
 	offsets.WriteAfter(times)
 	if _, err := l.maxTimestampOfLocked(s); err != nil {
 		return nil, err
@@ -511,7 +524,7 @@ func (l *Log) loadIndexesLocked(s *segment) (*activeIndexes, error) {
 	}
 	x := &activeIndexes{offsets: offsets, times: times, lastTime: index.Entry{Key: noTimestamp}}
 	if e, ok := times.Last(); ok && e.Key > s.maxTimestamp.Load() {
-		// No batch has the timestamp of the last time index entry. Drop the entries above the segment's largest timestamp.
+		// The last entry of the time index has a larger timestamp than any batch in the segment, so it is wrong. Drop all such entries.
 		_, slot, err := times.Lookup(s.maxTimestamp.Load(), false)
 		if err == nil {
 			err = times.Truncate(slot + 1)

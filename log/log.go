@@ -16,13 +16,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// UpTo says where a read or a search by timestamp stops.
+// UpTo selects the offset at which a read or a search by timestamp stops.
 type UpTo int8
 
 const (
-	// UpToHighWatermark is for consumers that read everything replicated.
+	// UpToHighWatermark is for read_uncommitted consumers.
 	UpToHighWatermark UpTo = iota
-	// UpToLastStable is for consumers that read committed transactions only.
+	// UpToLastStable is for read_committed consumers.
 	UpToLastStable
 	// UpToLogEnd is for followers, and for readers within the broker.
 	UpToLogEnd
@@ -34,8 +34,8 @@ const (
 	TimestampEarliest              int64 = -2
 	TimestampMax                   int64 = -3 // the record with the largest timestamp (KIP-734)
 	TimestampEarliestLocal         int64 = -4 // KIP-405; the same as earliest without tiered storage
-	TimestampLatestTiered          int64 = -5 // KIP-1005; nothing without tiered storage
-	TimestampEarliestPendingUpload int64 = -6 // KIP-1023; nothing without tiered storage
+	TimestampLatestTiered          int64 = -5 // KIP-1005; finds no offset without tiered storage
+	TimestampEarliestPendingUpload int64 = -6 // KIP-1023; finds no offset without tiered storage
 )
 
 // AppendOptions holds the options of an append on the leader.
@@ -44,32 +44,34 @@ type AppendOptions struct {
 	RequestVersion int16 // version of the Produce request; the newest version if the broker itself appends
 	Origin         AppendOrigin
 
-	// Principal is the client that writes. Its new producers may have to wait for memory. It is nil if the broker itself appends.
+	// Principal is the client that writes, or nil if the broker itself appends. If the principal has used up its share of the memory for
+	// producers, a batch with a new producer id gets a retriable error; see producer_limit.go.
 	Principal *limit.Principal
-	// Waiter is used if the batches have to wait for the pool of codecs. It may be nil.
+	// Waiter is used if the append has to wait for memory to decompress or compress the batches. It may be nil.
 	Waiter limit.Waiter
 
-	// Verification is required for a transactional batch of a client, and nil for others.
+	// Verification is required for a client's transactional batch. It is nil for all other appends.
 	Verification *Verification
 	// TransactionVersion is the version of the transaction that a marker ends. From version 2 on, the marker has a
 	// higher epoch than the transaction's batches.
 	TransactionVersion int16
 
-	// Mirrored changes the checks of producers whose last batches a mirror has copied.
+	// Mirrored is the part of the log that a mirror has copied from another cluster. Special checks apply to a producer whose last
+	// batches are in that part.
 	Mirrored MirroredRange
 }
 
 // AppendInfo says what an append did.
 type AppendInfo struct {
 	FirstOffset    int64 // offset of the first record; for a duplicate, its offset in the original batch
-	LastOffset     int64 // offset of the last record; FirstOffset-1 if nothing was appended
+	LastOffset     int64 // offset of the last record; -1 if there were no records to append
 	LogAppendTime  int64 // -1 if the records keep the producer's timestamps
 	LogStartOffset int64
 	MaxTimestamp   int64
 	RecordCount    int
 	Size           int  // bytes written
-	Overhead       int  // for the first batch of a segment on the leader: what else it adds to [Log.Footprint]
-	Duplicate      bool // nothing was written, the batch was here already
+	Overhead       int  // what the append adds to [Log.Footprint] besides Size; set only on the leader, for a segment's first batch
+	Duplicate      bool // nothing was written, because the log already has the batch
 	LeaderEpoch    int32
 	MustSync       bool // acknowledge only after WaitDurable(LastOffset+1), because of flush.messages
 }
@@ -89,7 +91,7 @@ type FetchData struct {
 	LogStartOffset      int64 // the local start offset, except from [Log.ReadForClient]
 	HighWatermark       int64
 	LastStableOffset    int64
-	FirstBatchTooBig    bool // the region is a piece of the first batch, which exceeds maxBytes
+	FirstBatchTooBig    bool // the first batch exceeds maxBytes, so the region holds only a part of it
 	IsRemote            bool // the region holds a block from the object store in memory, see [Region.InMemory]
 	AbortedTransactions []AbortedTransaction
 }
@@ -115,7 +117,8 @@ type Log struct {
 	manager   *Manager
 	appenders chan struct{} // has a token for each append that is blocked on mu; see Log.lockForAppend
 
-	// Read without mu, written with it held: a fetch never waits behind an append.
+	// Readers load the following fields without mu, so that a fetch never waits behind an append. The segments, the log end offset and
+	// the high watermark change only with mu held.
 
 	location atomic.Pointer[logLocation]
 	config   atomic.Pointer[Config]
@@ -127,35 +130,35 @@ type Log struct {
 	// that readers can retry until they get a matching pair, see [Log.segmentsAndEnd].
 	endVersion        atomic.Uint32
 	truncations       atomic.Uint32 // incremented before and after readable data is truncated
-	truncating        atomic.Bool   // a truncation is in progress: write no progress note
+	truncating        atomic.Bool   // a truncation is in progress, so nothing may be recorded for this log in the progressFile
 	producersSeen     atomic.Bool   // a batch with a producer id was appended, or producers were known at startup
 	nameChanges       atomic.Uint32 // counts file creations and removals that need a sync of the directory
 	syncedNameChanges atomic.Uint32 // value of nameChanges when the last successful directory sync began
 	closed            atomic.Bool
-	dirty             atomic.Bool // queued to have its progress recorded, see progressFile
+	dirty             atomic.Bool // the log is queued to have its progress recorded; see progressFile
 	topicID           [2]atomic.Uint64
-	loss              *Loss // set during loading; nil if nothing was missing
+	loss              *Loss // the data that was found missing when the log was loaded, or nil
 	topicIDUnreadable bool  // set during loading, before the log is shared
 	logStartOffset    atomic.Int64
-	leaderStart       atomic.Int64 // the local start offset of the leader, as a follower has last heard it
+	leaderStart       atomic.Int64 // on a follower: the local start offset that the leader last reported
 	highWatermark     atomic.Int64
 	logEndOffset      atomic.Int64
 	leaderEpoch       atomic.Int32 // epoch of the current role (leader or follower), see role.go
-	leading           atomic.Bool  // this replica is the leader, and takes the appends of clients
-	leadingMirror     atomic.Bool  // this replica is the leader of a mirror, whose log has the role of a follower
+	leading           atomic.Bool  // this replica is the leader, and accepts appends from clients
+	leadingMirror     atomic.Bool  // this replica leads a mirrored partition; its log appends as a follower of the source cluster
 	firstUnstable     atomic.Int64 // first offset of the oldest open transaction, or -1
-	recoveryPoint     atomic.Int64 // everything below is synced, indexes too
+	recoveryPoint     atomic.Int64 // all batches below are synced, and so are their index entries
 	syncedOffset      atomic.Int64 // all batches below are synced in the log's own files; not below the recovery point
 	durableOffset     atomic.Int64 // all batches below are synced, in the log's own files or in the journal; not below syncedOffset
 	lastFlushMs       atomic.Int64
-	gapsBelow         atomic.Int64 // gaps between segments below this offset or the recovery point are not losses, see gaps.go
-	cleanBelow        atomic.Int64 // see CompactionBounds; only what the log has inherited
+	gapsBelow         atomic.Int64 // a gap between segments is no data loss if it is below this offset or the recovery point; see gaps.go
+	cleanBelow        atomic.Int64 // only the inherited part of CompactionBounds.CleanBelow
 	removedBelow      atomic.Int64 // see CompactionBounds
 
 	mu        sync.Mutex             // serializes append, roll, truncation, retention; only truncation holds it during fsync
 	producers *producer.StateManager // nil until needed
-	// producersLost means that the producer state was discarded because it included batches that were not written. It must
-	// be loaded again.
+	// producersLost means that the producer state was discarded, because it included batches whose write then failed. It must be loaded
+	// again from the disk.
 	producersLost bool
 	// verifications has an entry for each transactional append in progress.
 	verifications []*Verification
@@ -175,12 +178,12 @@ type Log struct {
 	copiesBegun atomic.Uint32
 
 	overdueRollMs int64 // when RollIfOverdue last rolled
-	snapshotBytes int64 // bytes appended since the newest producer snapshot; forgotten producers count too
+	snapshotBytes int64 // bytes appended since the newest producer snapshot; noteForgottenLocked adds to it too
 	// missing is the number of offsets between the last batch and the log end offset. A truncation into the middle of a
 	// batch leaves such a gap. It is -1 if unknown.
 	missing int64
 
-	failure atomic.Pointer[StorageError] // why this log alone is offline, or nil
+	failure atomic.Pointer[StorageError] // why this log is offline, or nil; a failure of the whole data directory is not stored here
 	rest    func() error                 // remaining steps of a half-done operation, see unfinished.go; guarded by mu
 	// finishing is set while the function in the field rest runs. It allows that function to open segments although the log
 	// is offline.
@@ -287,10 +290,15 @@ func (l *Log) Err() error {
 	return l.location.Load().dir.err()
 }
 
-// fail returns the error that the caller of a failed operation gets, and takes the log out of service if necessary. If
-// a file could not be read or written, the log goes offline. If the disk is to blame, the whole data directory does.
-// If only descriptors, memory or disk space were lacking, the log stays in service: it is unchanged, and the caller
-// may try again.
+// fail decides what a failed operation means for the log, and returns the error for the caller:
+//
+//   - If the disk has failed, the whole data directory goes offline.
+//   - If the operation was left half done, this log goes offline, because its state in memory differs from its files.
+//   - If only file descriptors, memory or disk space were lacking, the log stays in service. It is unchanged, and the caller may try
+//     again. The same applies if a read finds that its segment has just been removed.
+//   - After any other I/O error, this log goes offline.
+//
+// Protocol errors, damaged batches and errors that are already a [StorageError] are returned as they are.
 func (l *Log) fail(op string, err error) error {
 	var (
 		storage    *StorageError
@@ -311,7 +319,7 @@ func (l *Log) fail(op string, err error) error {
 		return &StorageError{Dir: dir.path, Op: op, Err: err, Temporary: true}
 	case vfs.IsDiskError(err):
 		return dir.fail(op, err)
-	case errors.As(err, &unfinished):
+	case errors.As(err, &unfinished): // take the log offline below, even if the cause was only a shortage
 	case vfs.IsDescriptorOrMemoryShortage(err), vfs.IsDiskFull(err):
 		return dir.fail(op, err)
 	}
@@ -343,8 +351,8 @@ func (l *Log) takeOffline(failure *StorageError) error {
 	return failure
 }
 
-// LocalStartOffset is the first offset that this replica has on its disk: Kafka's local log start offset (KIP-405). A tiered
-// partition has older records in the object store, so clients get [Log.LogStartOffset].
+// LocalStartOffset is the first offset that this replica has on its disk: Kafka's local log start offset (KIP-405). A tiered partition
+// has older records in the object store, so responses to clients must use [Log.LogStartOffset] instead.
 func (l *Log) LocalStartOffset() int64 { return l.logStartOffset.Load() }
 
 // HighWatermark is the first offset not known to be on every in-sync replica.
@@ -367,8 +375,8 @@ func (l *Log) LogEndOffset() int64 { return l.logEndOffset.Load() }
 // point, which advances only once the indexes are synced too.
 func (l *Log) DurableOffset() int64 { return l.durableOffset.Load() }
 
-// setHighWatermark moves the high watermark to offset, or to the nearest end of the log
-// if it lies outside, and returns where it is now.
+// setHighWatermark sets the high watermark to offset, clamped between the local start offset and the log end offset. It returns the new
+// high watermark.
 func (l *Log) setHighWatermark(offset int64) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -383,10 +391,12 @@ func (l *Log) setHighWatermarkLocked(offset int64) int64 {
 	return offset
 }
 
-// RaiseHighWatermark moves the high watermark up to offset, but not above the log end offset. It reports whether the
-// high watermark moved. leaderEpoch is the epoch in which the caller learned how far the log is replicated. If the
-// log's role has changed since, nothing moves, because the records below offset may be different ones now. Nothing moves
-// either while the log is out of service: a leader must not acknowledge records that it may not have on its disk.
+// RaiseHighWatermark moves the high watermark up to offset, but not above the log end offset. It reports whether the high watermark
+// moved.
+//
+// leaderEpoch is the epoch in which the caller learned how far the log is replicated. If the log's role has changed since, the high
+// watermark stays, because a truncation may have replaced the records below offset. It also stays while the log is out of service,
+// because a leader must not acknowledge records that may be missing from its disk.
 func (l *Log) RaiseHighWatermark(offset int64, leaderEpoch int32) bool {
 	if offset <= l.highWatermark.Load() {
 		return false
@@ -459,6 +469,7 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 	if err != nil {
 		return -1, -1
 	}
+	// The local epoch cache may not reach back to the requested epoch. A leader then also uses the epochs of the remote segments.
 	if known := c.Entries(); l.isOfLeader() && (len(known) == 0 || epoch < known[0].Epoch) {
 		c = l.epochsWithRemote()
 	}
@@ -472,12 +483,13 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 	return c.EndOffsetFor(epoch, l.logEndOffset.Load())
 }
 
-// DivergingOffset returns the offset to which a follower must truncate its log. epoch and endOffset are the leader's
-// response to the follower's last leader epoch: in the leader's log, epoch ends at endOffset. The response comes as the
-// diverging epoch of a Fetch response (KIP-595) or from OffsetForLeaderEpoch (KIP-101, KIP-279). If the follower does
-// not know that epoch, it truncates to the end of an earlier one and asks again. A negative endOffset is the response of
-// a leader without leader epochs. Then the result is the high watermark, because both logs are known to agree only up
-// to there.
+// DivergingOffset returns the offset to which a follower must truncate its log. The follower has sent its last leader epoch, and the
+// leader has responded that, in the leader's log, epoch ends at endOffset. That response is the diverging epoch of a Fetch (KIP-595), or
+// comes from OffsetForLeaderEpoch (KIP-101, KIP-279).
+//
+// If the follower's log does not have that epoch, the result is the end of an earlier epoch, and the follower asks again after the
+// truncation. A leader without leader epochs sends a negative endOffset. The result is then the high watermark, because the two logs are
+// known to agree only up to there.
 func (l *Log) DivergingOffset(epoch int32, endOffset int64) int64 {
 	if endOffset < 0 {
 		return l.HighWatermark()
@@ -548,11 +560,11 @@ func (l *Log) reloadProducersLocked(p *producer.StateManager, end int64) error {
 	return l.reloadProducersBelowLocked(p, end, math.MaxInt64, recallSize)
 }
 
-// reloadProducersBelowLocked is like reloadProducersLocked, but uses only snapshots whose offset is less than below.
-// recall is the argument size of [Log.reloadRecentProducerBatches].
+// reloadProducersBelowLocked is like reloadProducersLocked, but uses only snapshots whose offset is less than below. recall is how many
+// bytes before the snapshot's offset are searched for recent batches; see [Log.reloadRecentProducerBatches].
 //
-// The state covers all batches in the segments, also those below the log start offset. If the checkpoint with that offset
-// is lost, these batches are served again, and their transactions must still be known.
+// The state covers all batches in the segments, even those below the log start offset. If the checkpoint file with the log start offset
+// is lost, consumers can read these batches again. The log must then still know their transactions.
 func (l *Log) reloadProducersBelowLocked(p *producer.StateManager, end, below, recall int64) error {
 	if err := p.TruncateAndReload((*l.segments.Load())[0].baseOffset, end, below, l.manager.historyLimit()); err != nil {
 		return err

@@ -30,30 +30,31 @@ import (
 //  4. A producer with an open transaction cannot be forgotten. So far above the limit, a principal with many transactional
 //     producers cannot begin a transaction in a further partition.
 //
-// Producers that come from replication, from a transaction or from the disk at a start count in no principal's share. They could
-// still fill the limit, and leave no share for any principal. So a part of the limit is a reserve for new producers, in which
-// they do not count.
+// Producers that a log learns from replication, from a transaction, or from its disk at startup count in no principal's share. But they
+// count against the limit, so they could fill it, and then every share would be empty. Therefore a part of the limit is reserved for new
+// producers, and these other producers cannot use it up.
 //
-// If a log has loaded or copied old batches, the broker does not know when their producers last wrote. Such batches are called
-// history (see producer_history.go). If all their producers counted as active, new producers would wait for producer.RetryWindow
-// after a start, or after a new replica is added. So steps 1 and 2 judge these producers by the timestamps of their records,
-// except for the latest producers of each log. A leader does that only in step 2.
+// Batches that a log has loaded from its disk, or has copied while catching up, are called history (see producer_history.go). The broker
+// does not know when their producers last wrote. If all these producers counted as active, they could fill the limit after a restart or
+// on a new replica, and new producers would have to wait for producer.RetryWindow. So steps 1 and 2 use the timestamps of their records
+// to decide whether they are idle, and spare only the latest producers of each log. Followers do that from step 1 on, and leaders only in
+// step 2.
 
 const (
 	// producerSize is the memory that one producer takes, including its map entry.
 	producerSize = 196
 	// producerReserveDivisor sets the size of the reserve: the limit divided by this number.
 	producerReserveDivisor = 16
-	// producerCeilingPercent is the ceiling of step 4 above, in percent of the node's memory limit. The memory pool for producers
-	// is always smaller than that.
+	// producerCeilingPercent is the point at which step 4 above begins: when producers take this percentage of the node's memory limit.
+	// The memory pool for producers is always smaller than that.
 	producerCeilingPercent = 40
 
 	// A census visits every producer, so it is frequent only near the limit.
 	censusInterval        = time.Minute
 	crowdedCensusInterval = 10 * time.Second
 
-	// A producer is counted under an owner: a hash of its principal, with one of these values in the two lowest bits. So each
-	// principal has separate counts for its transactions, its share, and its part of the reserve.
+	// Each producer is counted under an owner. The owner is a hash of the producer's principal, with one of these values in the two
+	// lowest bits. So each principal has three counts: its transactional producers, the producers in its share, and those in the reserve.
 	inTxns    producer.Owner = 0
 	inShare   producer.Owner = 1
 	inReserve producer.Owner = 2
@@ -67,10 +68,10 @@ const ProducerRetryWindow = producer.RetryWindow
 // and because the code means that nothing was written.
 var errProducerMustWait = protocol.Errorf(protocol.ErrNotEnoughReplicas, "The broker has no memory for another producer id of this principal.")
 
-// ProducerUsage describes the memory for producers. A producer counts once for each partition. Times are those of
-// [ManagerOptions.Now], and zero if the event has not happened.
+// ProducerUsage describes how much of the limit on producers is in use. A producer counts once for each partition that it has written to.
+// The times come from [ManagerOptions.Now], and are zero if the event has not happened.
 type ProducerUsage struct {
-	Count      int                     // at the last census
+	Count      int                     // the number of producers at the last census
 	ForgetFrom int                     // the count above which idle producers are forgotten
 	Largest    protocol.TopicPartition // the partition with the most producers
 
@@ -86,12 +87,12 @@ type ProducerUsage struct {
 type producerLimit struct {
 	// Constant after init.
 	seed   maphash.Seed
-	origin time.Time // the reference for the times of censuses; it is earlier than all of them
+	origin time.Time // censuses measure their time from this moment, which is earlier than all of them
 
 	lastCensus time.Duration // since origin; used by RunProducerLimit alone
-	logCount   atomic.Int64  // at the start, or at the last census
+	logCount   atomic.Int64  // the number of logs at startup, or at the last census
 
-	mu       sync.Mutex // a leaf lock
+	mu       sync.Mutex // no other lock is taken while it is held
 	usage    ProducerUsage
 	byOwner  map[producer.Owner]int // producers per owner at the last census, plus those admitted since
 	reserved int                    // Invariant: the sum of byOwner for the owners in the reserve
@@ -109,7 +110,7 @@ func (m *Manager) maxProducers() int {
 	return int(m.opts.Memory.Account(mempool.Producers).Limit() / producerSize)
 }
 
-// ProducerUsage returns the present state.
+// ProducerUsage returns the current use of the limit on producers.
 func (m *Manager) ProducerUsage() ProducerUsage {
 	m.producerLimit.mu.Lock()
 	usage := m.producerLimit.usage
@@ -118,9 +119,9 @@ func (m *Manager) ProducerUsage() ProducerUsage {
 	return usage
 }
 
-// admitProducer decides whether there is memory for the producer of a prepared batch, which is not yet counted for any principal
-// in this log. If so, it counts the producer for principal. Otherwise it returns errProducerMustWait. principal is nil if the
-// broker itself appends, which is always allowed.
+// admitProducer is called for a prepared batch whose producer this log does not yet count for any principal. If there is memory for the
+// producer, admitProducer counts it for principal. Otherwise it returns errProducerMustWait. principal is nil if the broker itself
+// appends, which is always allowed.
 func (m *Manager) admitProducer(producers *producer.StateManager, h *protocol.RecordBatch, principal *limit.Principal) error {
 	if principal == nil {
 		return nil
@@ -134,8 +135,9 @@ func (m *Manager) admitProducer(producers *producer.StateManager, h *protocol.Re
 	hasRoom := func(own, all, size int, priority limit.Priority) bool {
 		return int64(own) < limit.Share(int64(size), int64(max(0, all-own)), priority)
 	}
-	// A transactional producer is admitted below the ceiling, or if its principal has only a few. Any other producer needs room
-	// in its principal's share. If that is used up, a producer without a transaction may still use the reserve.
+	// A transactional producer is admitted if the total is below the ceiling, or if its principal has only a few such producers. In all
+	// other cases, the producer needs room in its principal's share. If the share is used up, a producer without a transaction may still
+	// use the reserve.
 	switch count := p.usage.Count + m.opts.ProducerState.Added(); {
 	case h.IsTransactional() && (int64(count) < ceiling || p.byOwner[owner|inTxns] < reserve):
 		owner |= inTxns
@@ -184,8 +186,8 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 	c, most := takeProducerCensus(m.currentAndFutureLogs(), at), m.maxProducers()
 	c.isShareUsedUp = isShareUsedUp
 	p.logCount.Store(int64(len(c.logs)))
-	// Forget producers in the order of the steps at the top of this file. The targets are a sixteenth of the limit below the
-	// thresholds.
+	// Forget producers in the order of the steps at the top of this file. Each step goes a sixteenth of the limit below the threshold
+	// that triggers it. For example, a count above 12/16 of the limit is reduced to 11/16.
 	c.forget(producer.Expired, 0, m.maxExpiredProducers())
 	var forgotten, active int
 	if c.count > most*3/4 {
@@ -202,7 +204,8 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 		forgotten += c.forgetOldHistory(most*15/16, most/crowdedHistoryDivisor)
 	}
 	if c.count > most {
-		active = c.forget(producer.MayRetry, most*15/16, most/8) // followers keep their newest, even if leaders fill the limit
+		// Followers keep their newest producers, up to an eighth of the limit, even if the leaders alone fill the limit.
+		active = c.forget(producer.MayRetry, most*15/16, most/8)
 	}
 
 	p.mu.Lock()
@@ -259,9 +262,9 @@ func takeProducerCensus(logs []*Log, now producer.Time) *producerCensus {
 	return c
 }
 
-// forget makes the logs forget producers that have the given risk. It stops when all logs together have target producers, or when
-// only keep producers with this risk are left. The logs with the most such producers lose them first. It returns how many
-// producers were forgotten.
+// forget makes the logs forget producers of the given risk, which is the harm that forgetting them could do. It stops when all logs
+// together have only target producers, or when only keep producers of this risk are left. The logs with the most such producers lose them
+// first. It returns how many producers were forgotten.
 func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten int) {
 	counts, candidates := make([]int, len(c.logs)), 0
 	for i, l := range c.logs {
@@ -314,8 +317,8 @@ func (c *producerCensus) mayForget(l *Log, risk producer.Risk) bool {
 	return true
 }
 
-// maxMinFairCap returns the largest cap such that, if every element of counts is reduced to at most that cap, their sum is at
-// most total.
+// maxMinFairCap returns the largest cap for the elements of counts that keeps their sum within total. For example, for the counts 1, 5
+// and 10 and a total of 9 it returns 4, because 1+4+4 is 9. It returns math.MaxInt if no cap is needed.
 func maxMinFairCap(counts []int, total int) int {
 	counts = slices.Sorted(slices.Values(counts))
 	for i, n := range counts {

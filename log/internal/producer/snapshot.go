@@ -180,7 +180,8 @@ func (m *StateManager) CanReadSnapshot(offset int64) bool {
 	return err == nil
 }
 
-// AddSnapshot lists a snapshot. This comes before the write, because a failed write may leave a partial file.
+// AddSnapshot adds an offset to the list of snapshots. Callers do that before they write the file, because a failed write may leave a
+// partial file, and only listed files are deleted later.
 func (m *StateManager) AddSnapshot(offset int64) {
 	if i, found := slices.BinarySearch(m.snapshots, offset); !found {
 		m.snapshots = slices.Insert(m.snapshots, i, offset)
@@ -248,7 +249,8 @@ func (m *StateManager) LatestSnapshot() (int64, bool) {
 // that range. Then, unless the state already ends at logEndOffset, it loads the newest snapshot that can be read and whose
 // offset is less than below. The caller must replay the log from EndOffset.
 //
-// Unlike Apache Kafka, it keeps a snapshot at logStartOffset. No other file may know the producers of deleted segments.
+// Unlike Apache Kafka, it keeps a snapshot whose offset is exactly logStartOffset. That snapshot may be the only file that still knows
+// the producers of the deleted segments.
 func (m *StateManager) TruncateAndReload(logStartOffset, logEndOffset, below int64, limit HistoryLimit) error {
 	err := m.RemoveSnapshots(func(offset int64) bool { return offset > logEndOffset || offset < logStartOffset })
 	if err != nil {
@@ -302,12 +304,16 @@ func readProducerSnapshot(fsys vfs.FS, path string) ([]SnapshotEntry, error) {
 	return entries, nil
 }
 
-// load adds the producers of the snapshot at offset, which are history.
+// load adds the producers of the snapshot at offset to the state. This replica has not just seen them write, so they count as history,
+// and the old ones beyond limit are dropped; see history.go.
 func (m *StateManager) load(offset int64, entries []SnapshotEntry, limit HistoryLimit) {
 	for i := range entries {
 		e := &entries[i]
+		// If a snapshot lists a producer twice, keep the first entry. That entry may have added an open transaction to the table. A
+		// second entry without a transaction would replace the producer, which could then be dropped while its transaction is still
+		// listed as open.
 		if m.HasProducer(e.ProducerID) {
-			continue // a second entry could let a producer be dropped whose first entry has an open transaction
+			continue
 		}
 		p := newProducer()
 		p.epoch, p.coordinatorEpoch, p.lastTimestamp = e.ProducerEpoch, e.CoordinatorEpoch, e.Timestamp
