@@ -14,29 +14,36 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// This file has the goroutines, the timers and the messages of confirmation.go.
+// This file has the goroutines, timers and messages with which a leader asks for a proof that it still leads. confirmation.go has the
+// logic, and explains the words proof and witness.
 
 const (
-	// MaxProofWait limits the wait of a client. It outlasts a change of the controller, and a session of ZooKeeper. It ends before
-	// most clients give up on a request, after 30 s, so that they get the results of their other partitions.
+	// MaxProofWait is the longest time that a client's request waits for a proof. It is longer than a change of the controller, and
+	// longer than the session timeout of ZooKeeper. It is shorter than the 30 s after which most clients give up on a request, so they
+	// still get the results for their other partitions.
 	MaxProofWait = 25 * time.Second
-	// detachedWait limits Then, whose goroutine belongs to no connection. It outlasts an election of the controller.
+	// detachedWait is the longest time that [Confirmation.Then] waits. It is short because its goroutine belongs to no connection, but it
+	// is longer than an election of the controller.
 	detachedWait = 4 * time.Second
-	// attemptTimeout is the time after which the witnesses are asked again. A later response still counts.
+	// attemptTimeout is the time after which the witnesses are asked again. A response to the earlier request still counts if it arrives
+	// later.
 	attemptTimeout = time.Second
-	// metadataDelay is how much earlier than this broker a witness may learn of a leader epoch.
+	// metadataDelay is how long this broker may need to learn of a leader epoch that a witness already knows; see hasSuccessor.
 	metadataDelay = time.Second
-	// maxUrgentPartitions is the size up to which a confirmation goes to a nearer store. ZooKeeper has a znode for each partition.
+	// maxUrgentPartitions is the most partitions for which a confirmation also asks the metadata store just because the store responds
+	// faster than a witness. More would be costly, because ZooKeeper has a separate znode for each partition.
 	maxUrgentPartitions = 128
-	// roundTripLifetime is how long the measured round trip to the store counts.
+	// roundTripLifetime is how long a measurement of the round trip to the store is used. After that, it is measured again.
 	roundTripLifetime = time.Minute
-	// witnessTimeout limits one request to a witness or the store. It is longer, because a login may come first.
+	// witnessTimeout limits one request to a witness or the store. It is longer than attemptTimeout, because the request may need a new
+	// connection and a login first.
 	witnessTimeout = 4 * time.Second
-	// slowWitness is the wait after which the store is asked too.
+	// slowWitness is how long an attempt waits for the witnesses before it asks the store too.
 	slowWitness = 250 * time.Millisecond
-	// storeReadPause is the pause between two linearizable reads of the store. It bounds the writes that clients can cause there.
+	// storeReadPause is the pause between two linearizable reads of the store. Such a read can cause a write in the store, so the pause
+	// limits the load that clients can put on it.
 	storeReadPause = 20 * time.Millisecond
-	// witnessRetryPause follows a request that has failed.
+	// witnessRetryPause is the pause after a failed request to a witness or the store.
 	witnessRetryPause = 100 * time.Millisecond
 )
 
@@ -46,28 +53,32 @@ type WitnessConnection interface {
 	Close() error
 }
 
-// Confirm begins a confirmation, and settles it for at most [MaxProofWait].
+// Confirm begins a confirmation for the partitions, and returns the result of [Confirmation.Settle]. It waits at most [MaxProofWait].
 func (m *Manager) Confirm(ctx context.Context, partitions ...*Partition) *Confirmation {
 	ctx, cancel := context.WithTimeout(ctx, MaxProofWait)
 	defer cancel()
 	return m.BeginConfirmation(partitions...).Settle(ctx)
 }
 
-// Settle makes attempts until no leadership is unproven, and returns the last one. It gives up when ctx ends.
+// Settle waits until each leadership is either confirmed or known to have a successor, or until ctx ends. If an attempt does not get that
+// far, Settle begins another for the same moment. It returns the last attempt, which the caller must use instead of c.
 func (c *Confirmation) Settle(ctx context.Context) *Confirmation {
 	for {
 		c.Wait(ctx)
 		if !c.hasUnproven() || ctx.Err() != nil {
 			return c
 		}
-		if c.IsDone() { // the metadata will say who leads in the later epoch
+		// If the attempt is done, a leader epoch was refuted, but it is not known yet which broker leads in the later epoch. It may be
+		// this broker again. Pause, so that the metadata can arrive before the next attempt.
+		if c.IsDone() {
 			_ = pace.Sleep(ctx, storeReadPause)
 		}
 		c = c.manager.BeginConfirmationFor(c.moment, slices.Collect(maps.Keys(c.byOwner))...)
 	}
 }
 
-// Wait returns when this attempt is done or ctx ends, and at most after a second.
+// Wait returns when this attempt is done, when ctx ends, or after attemptTimeout. If the witnesses have not responded after slowWitness,
+// it asks the metadata store too.
 func (c *Confirmation) Wait(ctx context.Context) {
 	if c.IsDone() {
 		return
@@ -82,7 +93,8 @@ func (c *Confirmation) Wait(ctx context.Context) {
 	}
 }
 
-// Then calls f with the result of a short Settle. It does not block; unless the confirmation is settled, f runs in another goroutine.
+// Then calls f with the result of [Confirmation.Settle], which it limits to detachedWait. If the confirmation is already settled, f runs
+// before Then returns. Otherwise Then returns at once, and f runs later in another goroutine.
 func (c *Confirmation) Then(ctx context.Context, f func(*Confirmation)) {
 	if c.IsSettled() {
 		f(c)
@@ -110,8 +122,8 @@ func (m *Manager) wakeAskerLocked(witness int32) {
 	}
 }
 
-// asker sends the requests for one witness. It has a connection of its own, because requests between brokers can wait for a
-// confirmation themselves.
+// asker sends the requests to one witness, or to the store, one at a time. It has its own connection to the witness. On a shared
+// connection, its request could be stuck behind another request that is itself waiting for a confirmation.
 type asker struct {
 	manager *Manager
 	witness int32
@@ -153,7 +165,7 @@ func (a *asker) ask(ctx context.Context, r *WitnessRequest) ([]int32, error) {
 		if epochs, err := a.send(ctx, r); err == nil {
 			return epochs, nil
 		}
-		// The witness may have restarted, or closed the connection as idle.
+		// The witness may have restarted, or closed the connection as idle. Try once more, on a new connection.
 	}
 	conn, err := opts.ConnectWitness(ctx, a.witness)
 	if err != nil {
@@ -185,8 +197,13 @@ func (a *asker) disconnect() {
 	}
 }
 
-// encodeWitnessRequest names the next leader epoch as the current one. Apache Kafka then responds with UNKNOWN_LEADER_EPOCH exactly if it
-// has the replica in a lower epoch. With the present epoch, it would give the same error as a follower and without the replica.
+// encodeWitnessRequest builds the OffsetForLeaderEpoch request that asks a witness for its leader epochs. A Barnabas broker recognizes
+// the request by the tag TagWitness; see [Manager.RespondAsWitness].
+//
+// An Apache Kafka broker ignores the tag, so its error code must reveal its epoch. For that, the request gives our epoch plus one as the
+// current leader epoch. Apache Kafka responds with UNKNOWN_LEADER_EPOCH only if it has the replica in a lower epoch, which means that it
+// knows no later epoch than ours. If the request gave our own epoch, a follower in that epoch would respond with the same error as a
+// broker that does not have the replica.
 func encodeWitnessRequest(self int32, asked []metadata.Leadership) *kmsg.OffsetForLeaderEpochRequest {
 	req := &kmsg.OffsetForLeaderEpochRequest{Version: 4, ReplicaID: self}
 	for i, l := range asked {
@@ -202,8 +219,8 @@ func encodeWitnessRequest(self int32, asked []metadata.Leadership) *kmsg.OffsetF
 	return req
 }
 
-// decodeWitnessResponse returns a leader epoch for each of asked, and from our brokers also its leader. Both kinds of brokers respond in
-// the order of the request.
+// decodeWitnessResponse returns the witness's leader epoch for each element of asked, or unknownLeader if the response does not show it.
+// Only a Barnabas witness also names the leader. Both Barnabas and Apache Kafka list the partitions in the order of the request.
 func decodeWitnessResponse(asked []metadata.Leadership, resp *kmsg.OffsetForLeaderEpochResponse) []protocol.LeaderIDAndEpoch {
 	leaders := make([]protocol.LeaderIDAndEpoch, 0, len(asked))
 	for _, t := range resp.Topics {
@@ -212,11 +229,11 @@ func decodeWitnessResponse(asked []metadata.Leadership, resp *kmsg.OffsetForLead
 			l, code, leader := asked[len(leaders)], protocol.ErrorCode(p.ErrorCode), unknownLeader
 			switch {
 			case l.Topic != t.Topic || l.Partition != p.Partition:
-			case hasLeaders:
+			case hasLeaders: // a Barnabas witness, which sends the leader's id in the field EndOffset
 				leader.LeaderID, leader.LeaderEpoch = int32(p.EndOffset), p.LeaderEpoch
-			case code == protocol.ErrUnknownLeaderEpoch:
+			case code == protocol.ErrUnknownLeaderEpoch: // Apache Kafka knows no later epoch than ours
 				leader.LeaderEpoch = l.LeaderEpoch
-			case code == protocol.None, code == protocol.ErrFencedLeaderEpoch:
+			case code == protocol.None, code == protocol.ErrFencedLeaderEpoch: // Apache Kafka knows at least the next epoch
 				leader.LeaderEpoch = l.LeaderEpoch + 1
 			}
 			leaders = append(leaders, leader)
@@ -237,8 +254,9 @@ func witnessTag(tags *kmsg.Tags) (topicID protocol.UUID, ok bool) {
 	return topicID, ok
 }
 
-// RespondAsWitness returns the leader epochs of this broker's replicas, if a leader asks for them with this topic of its request.
-// The caller must have checked the permission ClusterAction.
+// RespondAsWitness handles one topic of an OffsetForLeaderEpoch request, if a leader has tagged it as a request to a witness. For each
+// partition, the response has the leader epoch that this broker knows, and the leader's id in the field EndOffset. ok is false if the
+// topic lacks the tag. The caller must have checked the permission ClusterAction.
 func (m *Manager) RespondAsWitness(asked *kmsg.OffsetForLeaderEpochRequestTopic) (out kmsg.OffsetForLeaderEpochResponseTopic, ok bool) {
 	topicID, ok := witnessTag(&asked.UnknownTags)
 	if !ok {
