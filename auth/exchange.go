@@ -20,8 +20,9 @@ type Peer struct {
 	Listener string
 	Address  netip.Addr
 	TLS      bool
-	// Aside is a hook that runs slow or blocking work so that it does not delay other clients. It is needed because the
-	// caller may limit how many authentication steps run at a time. If it is nil, the work runs directly.
+	// Aside runs slow or blocking work, such as hashing a password, and returns when the work is done. The broker limits how many
+	// authentication steps run at a time, so slow work inside a step would delay the logins of other clients. Aside runs the work outside
+	// that limit. If it is nil, the work runs directly.
 	Aside func(work func())
 	// Gone is closed when the connection is closed. It may be nil.
 	Gone <-chan struct{}
@@ -61,21 +62,22 @@ func (p *Peer) DoCostly(work func()) {
 type Identity struct {
 	Principal Principal
 	Mechanism string
-	// Validity fails once the password or the account of the login is no longer in force. It is nil if that does not end the session.
+	// Validity returns an error once the password or the account of this login is no longer valid, which ends the session. It is nil if
+	// the credential is not checked again after the login.
 	Validity Validity
 	// ExpiresAt is when the credential, and with it the session, expires. Zero means never.
 	ExpiresAt time.Time
 	// TokenID is the id of the delegation token that was used, else "". Principal is then
 	// the token's owner.
 	TokenID string
-	// ScramKey is the stored key that the proof of a SCRAM login has matched. It distinguishes a user's old password from the new one.
+	// ScramKey is the stored key that matched the client's proof in a SCRAM login. During a password change, a user can have an old and a
+	// new password, and the key shows which of them the client has used.
 	ScramKey Secret
-	// ByOldPassword is true if that key was the user's old one at the time of the login.
+	// ByOldPassword is true if, at the time of the login, ScramKey belonged to the user's old password.
 	ByOldPassword bool
 }
 
-// TokenAuthenticated reports whether a delegation token proved the identity. Such a session
-// may not make or renew tokens.
+// TokenAuthenticated reports whether the client has logged in with a delegation token. Such a session may not create or renew tokens.
 func (i *Identity) TokenAuthenticated() bool { return i.TokenID != "" }
 
 // Mechanism is the server's side of a SASL mechanism. It creates an [Exchange] for each authentication attempt.
@@ -103,8 +105,8 @@ type Step struct {
 	Token []byte
 	// Done is the authenticated identity, and ends the exchange. If it is nil, the exchange expects another token.
 	Done *Identity
-	// Rejected is set to the reason if Token is a rejection message for the client. The exchange itself fails only when the
-	// client sends its next token, and the client may close the connection instead.
+	// Rejected is the reason for the failure, if Token is a message that rejects the client. In that case Step returns an error only for
+	// the client's next token. The client may close the connection instead of sending one, so the reason is given here already.
 	Rejected error
 }
 
@@ -113,15 +115,16 @@ type Failure struct {
 	// Message goes to the client with SASL_AUTHENTICATION_FAILED. If it is empty, the client
 	// gets a general sentence that names only the mechanism.
 	Message string
-	// Reason is for our log.
+	// Reason is for the broker's log.
 	Reason error
-	// User is the principal whose password was wrong. It is zero unless the user exists, because an unknown name may be a password.
+	// User is the principal whose password was wrong. It is zero if the user does not exist, because a person may have entered a password
+	// as the user name by mistake.
 	User Principal
-	// Retriable failures close the connection without a response, so that the client tries
-	// again with the same credentials (some errors of Kerberos).
+	// Retriable means that the broker closes the connection without a response, so that the client tries again with the same credentials.
+	// Some Kerberos errors are retriable, for example.
 	Retriable bool
-	// IsOutage is true for a retriable failure whose cause is that a directory or an issuer is down. The node reports that as an
-	// incident of its own, so the failure does not count against the client.
+	// IsOutage is true for a retriable failure that happened because a user directory or a token issuer is down. The node reports the
+	// outage as a separate incident, and does not count the failure against the client.
 	IsOutage bool
 }
 

@@ -21,20 +21,21 @@ import (
 )
 
 const (
-	// hashedMaxIterations bounds what one login may cost, about half a second.
+	// hashedMaxIterations limits the CPU time of one login to about half a second.
 	hashedMaxIterations = 1_000_000
 	hashedMinIterations = 10_000
 	hashedSaltBytes     = 16
 
-	// hashedMaxWaiting is how many logins from one network to one listener may queue for a hash computation.
-	// The last in a full queue waits about as long as a client is given to authenticate.
+	// hashedMaxWaiting is how many logins from one network to one listener may wait for their turn to hash a password. In a full queue,
+	// the last login already waits about as long as the broker gives a client to authenticate.
 	hashedMaxWaiting = 100
 )
 
 var errTooManyHashes = errors.New("too many logins from this address are waiting for password hashing")
 
-// NewHashing returns a limiter for several user tables to share, so that together they use at most a quarter of the
-// processors to hash the passwords of unauthenticated clients.
+// NewHashing returns the semaphore that limits how many passwords are hashed at a time: a quarter of the processors, but at least one.
+// Clients cause this work before they are authenticated, so without a limit any client could use up the CPU. All user tables should share
+// one semaphore.
 func NewHashing() *limit.FairSemaphore {
 	return limit.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), hashedMaxWaiting)
 }
@@ -48,7 +49,7 @@ type hashedPassword struct {
 	newHash    func() hash.Hash
 	iterations int
 	salt, hash []byte
-	last       atomic.Pointer[[sha256.Size]byte] // digest of the last correct password, so that its next use is cheap
+	last       atomic.Pointer[[sha256.Size]byte] // digest of the last correct password; a login with the same password skips PBKDF2
 }
 
 var passwordHashes = map[string]func() hash.Hash{"{pbkdf2-sha256}": sha256.New, "{pbkdf2-sha512}": sha512.New}
@@ -90,6 +91,8 @@ func ParsePlainUsers(options map[string]string, hashing *limit.FairSemaphore) (*
 			u.hashed = map[string]*hashedPassword{}
 		}
 		u.hashed[user] = h
+		// The password of an unknown user is checked against a dummy hash, so that a fast failure does not reveal that the user is
+		// unknown. The dummy has the highest number of iterations in the table, and random bytes that no password matches.
 		if u.costly == nil || h.iterations > u.costly.iterations {
 			u.costly = &hashedPassword{newHash: h.newHash, iterations: h.iterations, salt: h.salt, hash: make([]byte, len(h.hash))}
 			rand.Read(u.costly.hash)
@@ -120,8 +123,9 @@ func parseHashedPassword(newHash func() hash.Hash, text string) (*hashedPassword
 	return h, nil
 }
 
-// verifyHashed reports whether the password matches the hash. The argument got is the digest of the password. Hashing is
-// slow, so it runs through Peer.Aside, and only a few hashes are computed at a time.
+// verifyHashed reports whether password matches the hash h. got is the SHA-256 digest of password, for the comparison with h.last.
+// Hashing is slow, so it runs through Peer.Aside, and waits for its turn at the semaphore u.hashing. verifyHashed returns an error if too
+// many logins are already waiting, or if the connection is closed during the wait.
 func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Size]byte, password []byte) (fits bool, err error) {
 	if h.matchesCachedDigest(&got) {
 		return true, nil
