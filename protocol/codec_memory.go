@@ -6,22 +6,22 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
-// CodecUser says for which principal batches are decompressed or compressed, and which pool bounds the memory for that. A few
-// kilobytes can decompress to 100 MiB, so each request must have one. The zero value has no bound. It is for tools, and for tasks
-// whose number is fixed.
+// CodecUser limits the memory for decompressing and compressing batches. It names the pool that provides the memory, and the principal
+// for which the work is done. A few kilobytes can decompress to 100 MiB, so all work for a request must use a CodecUser with a pool. The
+// zero value has no limit. It is for tools, and for background tasks of which only a fixed number run.
 type CodecUser struct {
 	Pool      *limit.WorkPool
-	Principal string       // its name; empty for the node itself
+	Principal string       // the principal's name; empty if the node works for itself
 	Waiter    limit.Waiter // may be nil
 }
 
-// codecCost is the memory for the work on one batch, without that of its decompressor.
+// codecCost is the memory that the work on one batch needs, not counting the decompressor's own memory.
 type codecCost struct {
 	bytes       int
 	keepsResult bool // see limit.Work
 }
 
-// measureRecords returns the sizes of the records of the batch at the start of b.
+// measureRecords estimates the decompressed size of the records in the batch at the start of b.
 func measureRecords(b []byte, h *RecordBatch) compress.Sizes {
 	b = b[:max(0, min(len(b), h.Size()))]
 	if h.Magic >= 2 {
@@ -34,12 +34,13 @@ func measureRecords(b []byte, h *RecordBatch) compress.Sizes {
 	return compress.Measure(compressCodec(wrapper.magic, wrapper.codec()), wrapper.value)
 }
 
-// runBounded calls work, which walks one batch with buf, when the user's pool has the memory for it. cost returns that memory for
-// records of a size, and work gets the same size. work must wait for nothing.
+// runBounded waits until the pool of u has enough memory, and then calls work, which walks one batch with buf. cost(size) returns the
+// memory that work needs if the records decompress to size bytes. work is called with the same size, and must not wait for anything.
 //
-// The true size of the records is known only afterwards. If work asked for more memory on its way, several could each hold a part
-// of the pool and wait for the rest. So the walk is limited to the size that is likely. If the records exceed it, runBounded gives
-// all memory back, waits for more, and calls work again. The last attempt has the limit of buf, so no estimate rejects a batch.
+// The true size of the records is known only after decompression. But work must not ask for more memory while it runs: several walks
+// could each hold a part of the pool, and wait forever for the rest. So the first attempt is limited to an estimated size. If the records
+// exceed it, runBounded releases all memory, waits for a larger amount, and calls work again. The last attempt is limited only by
+// buf.MaxDecompressedBytes, so a wrong estimate never causes a batch to be rejected.
 func (buf *RecordsBuffer) runBounded(u CodecUser, sizes compress.Sizes, cost func(size int) codecCost, work func(size int) error) (err error) {
 	most := buf.maxDecompressed()
 	defer func() { buf.attemptBytes = 0 }()
@@ -57,8 +58,9 @@ func (buf *RecordsBuffer) runBounded(u CodecUser, sizes compress.Sizes, cost fun
 	return err
 }
 
-// runLeased gives the window back with the lease. Otherwise each request that waits for the pool could hold the window of an
-// earlier one.
+// runLeased calls work while it holds the memory for w. Before it releases that memory, it also frees buf.window, the buffer for
+// decompressed records. RecordsBuffers are reused, so otherwise each request that waits for the pool could hold a large window from
+// earlier work, which the pool does not count.
 func (buf *RecordsBuffer) runLeased(pool *limit.WorkPool, w limit.Work, size int, work func(size int) error) error {
 	lease := pool.Acquire(w)
 	defer lease.Release()
@@ -71,7 +73,8 @@ func (buf *RecordsBuffer) releaseWindow() {
 	buf.window = nil
 }
 
-// windowCost returns how large the window can get for records of a size. A message set is in it as a whole.
+// windowCost returns how large RecordsBuffer.window can grow for records that decompress to size bytes. Skimming a batch does not grow
+// the window. A legacy message set (magic 0 or 1) is always decompressed into the window as a whole.
 func windowCost(h *RecordBatch, skim bool, size int) int {
 	if h.Codec() == CodecNone {
 		return 0
@@ -82,13 +85,17 @@ func windowCost(h *RecordBatch, skim bool, size int) int {
 	return size + firstWindowSize
 }
 
-// WalkRecords is like the function [WalkRecords], within the user's pool. fn must wait for nothing. maxRecordBytes limits each record
-// of a compressed batch, and 0 is no limit. A larger record gives ErrDecompressedRecord, in magic 2 before it is decompressed.
+// WalkRecords is like the function [WalkRecords], but first waits for memory from u.Pool if the batch is compressed. fn must not wait for
+// anything, because it runs while that memory is held.
+//
+// maxRecordBytes limits the size of each record in a compressed batch, and 0 means no limit. For a larger record, the error is
+// ErrDecompressedRecord. With magic 2, that is detected before the record is decompressed.
 func (u CodecUser) WalkRecords(b []byte, h *RecordBatch, maxRecordBytes int, fn func(*Record) error) error {
 	return u.walk(b, h, maxRecordBytes, false, fn)
 }
 
-// SkimRecords is [CodecUser.WalkRecords] for a caller that needs only offsets and timestamps. Large records cost it no memory.
+// SkimRecords is like [CodecUser.WalkRecords], for a caller that needs only offsets and timestamps. With magic 2, its memory does not
+// grow with the size of the records.
 func (u CodecUser) SkimRecords(b []byte, h *RecordBatch, fn func(*Record) error) error {
 	return u.walk(b, h, 0, true, fn)
 }
@@ -100,7 +107,8 @@ func (u CodecUser) walk(b []byte, h *RecordBatch, maxRecordBytes int, skim bool,
 	if h.Codec() == CodecNone || h.Codec() == CodecSealed {
 		return buf.walk(b, h, skim, fn)
 	}
-	visited := 0 // a further attempt begins at the first record again, and fn must not get a record twice
+	// If runBounded makes another attempt, the walk begins at the first record again. Skip the records that fn has already seen.
+	visited := 0
 	cost := func(size int) codecCost { return codecCost{bytes: windowCost(h, skim, size)} }
 	return buf.runBounded(u, measureRecords(b, h), cost, func(int) error {
 		index := 0
@@ -115,8 +123,9 @@ func (u CodecUser) walk(b []byte, h *RecordBatch, maxRecordBytes int, skim bool,
 	})
 }
 
-// Keep waits until the caller may hold a batch that no other pool counts, and counts it until release is called. The caller may wait
-// for a disk and walk the batch in that time.
+// Keep reserves size bytes in u.Pool for a batch that the caller is about to hold in memory, and that no other pool counts. It waits
+// until the pool has room. The bytes stay reserved until the caller calls release. Until then, the caller may wait for a disk and may
+// walk the batch; see [limit.WorkPool.AddKept].
 func (u CodecUser) Keep(size int) (release func()) {
 	if size <= maxUncountedBytes {
 		return func() {}
@@ -127,5 +136,6 @@ func (u CodecUser) Keep(size int) (release func()) {
 	return func() { u.Pool.AddKept(-int64(size)) }
 }
 
-// maxUncountedBytes is the size up to which a batch is not counted outside its work. A connection has a buffer of this size too.
+// maxUncountedBytes is the size up to which a batch may be held without a reservation in the pool. That is acceptable because a
+// connection has a buffer of this size anyway.
 const maxUncountedBytes = 64 << 10

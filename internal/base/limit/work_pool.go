@@ -8,46 +8,49 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
-// Work is a piece of work that needs memory and a processor, and nothing else. The decompression of a batch is an example.
+// Work describes a task that needs only memory and CPU time, and waits for nothing. The decompression of a batch is an example.
 type Work struct {
-	Principal  string // its name; empty for the node itself
-	InputBytes int64  // how much it processes, which tells how long it takes
-	Bytes      int64  // the most memory that it holds
-	// KeepsResult says that the caller may count a result with [WorkPool.AddKept], which outlives the work.
+	Principal  string // the name of the principal for which the work is done; empty for the node itself
+	InputBytes int64  // how many bytes the work processes, as a measure of how long it takes
+	Bytes      int64  // the most memory that the work holds at any time
+	// KeepsResult says that the work may produce a result that stays in memory after the work has ended, such as a batch that waits to be
+	// written. The caller counts that result with [WorkPool.AddKept].
 	KeepsResult bool
 	Waiter      Waiter // may be nil
 }
 
-// Waiter waits on behalf of work that cannot start at once. A request uses that to send its earlier responses first, and to keep the
-// time out of its client's quota.
+// Waiter does the waiting for work that cannot start at once. A request implements it, so that the connection can send earlier responses
+// during the wait, and so that the wait does not count against the client's quota.
 type Waiter interface {
 	// WaitUntil returns when the channel is closed, and no earlier.
 	WaitUntil(granted <-chan struct{})
 }
 
-// Work falls into a class by its input: up to smallInputBytes, up to mediumInputBytes, or more.
+// Work is small, medium or large, by its InputBytes: up to smallInputBytes, up to mediumInputBytes, or more.
 const (
 	smallClass, mediumClass, largeClass, classCount = 0, 1, 2, 3
 
 	smallInputBytes  = 256 << 10
 	mediumInputBytes = 4 << 20
 
-	classDivisor = 8 // gives the part of the pool that is set aside for each class
+	classDivisor = 8 // 1/classDivisor of the pool is set aside for each class
 	keptDivisor  = 4 // while kept results hold more than 1/keptDivisor of the pool, work that keeps a result waits
 )
 
-// WorkPool bounds the memory of all [Work] that runs at the same time. It is safe for concurrent use. A nil WorkPool has no bound.
+// WorkPool limits the memory of all [Work] that runs at the same time. It is safe for concurrent use. A nil WorkPool has no limit.
 //
-// Work gets all its memory in one step, and must wait for nothing while it has it. So work cannot block other work for longer than it
-// runs, and each wait in the pool ends.
+// Work gets all its memory in one step, and must not wait for anything while it holds that memory. So running work always ends and
+// releases its memory, and cannot deadlock with waiting work.
 //
-// Each class of sizes has its own queue and a part of the pool, and borrows what is free. So small work never waits for large
-// work. In a class, the principals take turns. A class can always run one piece of work, even if that is larger than the pool.
-// Otherwise a small node would have to reject batches that are valid.
+// Small, medium and large work are separate classes. Each class has its own queues and its own part of the pool, and may borrow memory
+// that is free. So small work never waits behind large work. Within a class, the principals take turns.
+//
+// A class can always run one piece of work, even if that needs more memory than the pool has. Otherwise a node with little memory would
+// have to reject valid batches.
 type WorkPool struct {
 	memory *mempool.Account
 
-	mu        sync.Mutex // a leaf
+	mu        sync.Mutex // a leaf lock
 	classes   [classCount]workClass
 	keptBytes int64
 }
@@ -55,14 +58,16 @@ type WorkPool struct {
 type workClass struct {
 	running   int
 	heldBytes int64
-	// maxRunning bounds running. More work than the processors can do would end no sooner, and would delay other requests.
+	// maxRunning is the limit for the field running. If more work ran than the processors can handle, it would finish no sooner, and
+	// would delay other requests.
 	maxRunning int
 
 	waiting map[workQueue][]waitingWork // oldest first. Invariant: no queue is empty
 	order   []workQueue                 // the keys of waiting, in the order in which they are served
 }
 
-// workQueue names a queue. Work that keeps a result has queues of its own, because it may have to wait for a disk.
+// workQueue is the key of a queue. Work that keeps a result has separate queues, because it may have to wait until earlier results have
+// been written to a disk. The principal's other work must not be stuck behind it.
 type workQueue struct {
 	principal   string
 	keepsResult bool
@@ -73,25 +78,26 @@ type waitingWork struct {
 	granted chan struct{}
 }
 
-// NewWorkPool returns a pool whose size follows an account.
+// NewWorkPool returns a pool whose size is the current limit of the account. The pool adds the memory in use to that account.
 func NewWorkPool(memory *mempool.Account) *WorkPool {
 	p := &WorkPool{memory: memory}
 	for i := range p.classes {
 		p.classes[i] = workClass{maxRunning: 2 * runtime.GOMAXPROCS(0), waiting: map[workQueue][]waitingWork{}}
 	}
-	// Small work ends within its time slice, so a queue for the processors would only add switches between goroutines.
+	// Small work has no such limit. It ends within one time slice of the scheduler, so queuing it would only add goroutine switches.
 	p.classes[smallClass].maxRunning = 1 << 30
 	return p
 }
 
-// Lease is the memory of running work.
+// Lease stands for the memory that running work holds, until [Lease.Release] is called.
 type Lease struct {
 	pool  *WorkPool
 	class *workClass
 	bytes int64
 }
 
-// Acquire waits until the work may run. The caller must have no other lease.
+// Acquire waits until the work may run, and returns its lease. The caller must not hold another lease, because two such callers could
+// wait for each other's memory forever.
 func (p *WorkPool) Acquire(w Work) Lease {
 	if p == nil {
 		return Lease{}
@@ -107,8 +113,9 @@ func (p *WorkPool) Acquire(w Work) Lease {
 	return Lease{pool: p, class: c, bytes: w.Bytes}
 }
 
-// classOf counts a small input as large if it needs much of the pool, as the best level of zstd does. Otherwise each of the
-// classes could exceed the pool at the same time.
+// classOf returns the class of the work. Work that needs more than half of the pool is large even if its input is small, as with the
+// highest compression level of zstd. Each class may always run one piece of work, so otherwise all three classes could exceed the pool at
+// the same time.
 func (p *WorkPool) classOf(w Work) int {
 	switch {
 	case w.InputBytes > mediumInputBytes, w.Bytes > p.memory.Max()/2:
@@ -137,12 +144,14 @@ func (p *WorkPool) startOrEnqueue(c *workClass, w Work) chan struct{} {
 	return granted
 }
 
-// isOpenLocked reports whether the work of a queue may start. Results pile up if the disk is slower than the processors, so
-// the work that makes them stops. All other work goes on, even if a disk hangs.
+// isOpenLocked reports whether the work in a queue may start. If the disk is slower than the processors, kept results pile up in memory.
+// Once they exceed their part of the pool, work that would keep another result must wait. All other work continues, even if a disk hangs.
 func (p *WorkPool) isOpenLocked(queue workQueue) bool {
 	return !queue.keepsResult || p.keptBytes <= p.memory.Limit()/keptDivisor
 }
 
+// fitsLocked reports whether class c may start work that needs the given bytes. An idle class always may. Otherwise the work must fit
+// into the class's own part of the pool, or into the free memory. The parts of the other classes never count as free.
 func (p *WorkPool) fitsLocked(c *workClass, bytes int64) bool {
 	if c.running == 0 {
 		return true
@@ -164,7 +173,7 @@ func (p *WorkPool) countLocked(c *workClass, running int, bytes int64) {
 	p.memory.Add(bytes)
 }
 
-// startWaitingLocked starts all waiting work that fits, that of the smaller classes first.
+// startWaitingLocked starts all waiting work that fits, beginning with the smallest class.
 func (p *WorkPool) startWaitingLocked() {
 	for i := range p.classes {
 		c := &p.classes[i]
@@ -206,8 +215,9 @@ func (l Lease) Release() {
 	l.pool.startWaitingLocked()
 }
 
-// AddKept counts the bytes of a result that outlives its work, or ends that if the number is negative. Its holder may wait for a
-// disk or a lock, but not for work with KeepsResult.
+// AddKept counts the bytes of a result that stays in memory after its work has ended. The holder calls AddKept with the negative number
+// when it frees the result. Until then, the holder may wait for a disk or a lock. It must not acquire a lease with KeepsResult, because
+// that could wait for the holder's own result to be freed.
 func (p *WorkPool) AddKept(bytes int64) {
 	if p == nil || bytes == 0 {
 		return
