@@ -32,14 +32,14 @@ type ZooKeeperStore interface {
 	ZooKeeperStatus() ZooKeeperStatus
 }
 
-// IsCutOff reports whether changes of the metadata do not reach a store at present. Its image may then have permissions that were
-// revoked. It asks no other node.
+// IsCutOff reports whether metadata changes currently do not reach the store. Its image may then be outdated; for example, it may still
+// have ACLs that were deleted. IsCutOff uses only local state, and sends no request.
 func IsCutOff(store Store) bool {
 	if IsStale(store) {
 		return true
 	}
 	switch store := Serving(store).(type) {
-	case interface{ KnowsLeader() bool }: // LocalQuorum lists all nodes
+	case interface{ KnowsLeader() bool }: // cheaper than LocalQuorum, which lists all nodes
 		return !store.KnowsLeader()
 	case QuorumStore:
 		return store.LocalQuorum().LeaderID < 0
@@ -50,15 +50,16 @@ func IsCutOff(store Store) bool {
 	return false
 }
 
-// IsStale reports whether a store is cut off although the cluster goes on without its broker. On the embedded store, the
-// controller has then fenced the broker; see [CheckedStore]. On ZooKeeper, another process has taken the broker's id.
+// IsStale reports whether a store is cut off, and the cluster goes on without the store's broker. With the embedded store, this means
+// that the controller has fenced the broker; see [CheckedStore]. With ZooKeeper, it means that another process has taken the broker's id.
 func IsStale(store Store) bool {
 	checked, ok := store.(interface{ IsStale() bool })
 	return ok && checked.IsStale()
 }
 
-// Serving returns the store that serves now, for methods that only some kinds of store have. A broker changes its store while it
-// runs when its cluster leaves ZooKeeper or Apache Kafka's controllers.
+// Serving returns the store that is currently in use behind store. When a cluster migrates away from ZooKeeper or from Apache Kafka's
+// controllers, a running broker switches stores, so store may be a wrapper. Callers use Serving before they test for methods that only
+// some kinds of store have.
 func Serving(store Store) Store {
 	if changing, ok := store.(interface{ Serving() Store }); ok {
 		return changing.Serving()

@@ -38,7 +38,7 @@ type Image struct {
 	mirrors         []*Mirror // ascending by name
 	remoteLogs      persistentMap[PartitionID, RemoteLog]
 	bucket          BucketOwnership
-	newestLevel     Level // of this node
+	newestLevel     Level // the newest level that this node supports
 
 	// See deleted_topic.go.
 	deleted      persistentMap[protocol.UUID, DeletedTopic]
@@ -47,9 +47,9 @@ type Image struct {
 	purged       []protocol.UUID
 
 	// See secrets.go.
-	operatorKeys *keys.Source // of this node
+	operatorKeys *keys.Source // the keys that are configured on this node
 	wrappedKey   []byte       // the key for secrets as it is stored; nil if the cluster has none
-	secrets      *keys.Cipher // with that key; nil if the image is locked, or there is no such key
+	secrets      *keys.Cipher // uses the key for secrets; nil if the image is locked, or if there is no such key
 	sealed       persistentMap[SecretID, SealedRecord]
 
 	intern *listInterner
@@ -106,7 +106,7 @@ func (m *Image) ControllerID() int32 { return m.controllerID }
 // ControllerEpoch is the epoch of the controller. It grows with each new one.
 func (m *Image) ControllerEpoch() int32 { return m.controllerEpoch }
 
-// NextProducerID is the first producer id of the next block.
+// NextProducerID is the first id of the next block of producer ids that the controller will allocate to a broker.
 func (m *Image) NextProducerID() int64 { return m.nextProducerID }
 
 // Topic returns the topic with the given name, or nil.
@@ -125,8 +125,9 @@ func (m *Image) Partition(tp protocol.TopicPartition) *Partition {
 	return m.Topic(tp.Topic).Partition(tp.Partition)
 }
 
-// CollidingTopic returns a topic whose name differs from name only in dots and underscores, which Kafka's metrics cannot
-// distinguish, or nil. A topic collides with itself.
+// CollidingTopic returns a topic whose name equals name if dots and underscores are treated as the same character, or nil. For example,
+// "a.b" collides with "a_b", because Kafka's metric names cannot distinguish them. The result may be the topic called name itself. It is
+// nil if name has neither character.
 func (m *Image) CollidingTopic(name string) *Topic {
 	if !HasCollisionCharacters(name) {
 		return nil
@@ -164,7 +165,7 @@ func (m *Image) IsAlive(id int32) bool {
 	return b != nil && !b.Fenced
 }
 
-// Config returns the keys set on a resource; nil if none is.
+// Config returns the settings that are set explicitly on a resource, or nil if there are none. The caller must not change the map.
 func (m *Image) Config(t ResourceType, name string) map[string]string {
 	set := m.configs.get(ConfigResource{t, name})
 	if set == nil {
@@ -173,7 +174,7 @@ func (m *Image) Config(t ResourceType, name string) map[string]string {
 	return set.values
 }
 
-// ConfigNames returns the names of the resources of a kind that have a key set, sorted.
+// ConfigNames returns the sorted names of the resources of a type that have at least one explicit setting.
 func (m *Image) ConfigNames(t ResourceType) []string {
 	var names []string
 	for name := range m.Configs(t) {

@@ -39,7 +39,7 @@ func (p *Publisher) Publish(delta *Delta, image *Image) {
 	p.image.Store(image)
 }
 
-// Subscribe implements Store's method of that name.
+// Subscribe implements [Store]. Before it returns, it calls fn with the difference between an empty image and the current one.
 func (p *Publisher) Subscribe(fn func(*Delta, *Image)) (cancel func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -21,15 +21,16 @@ type Topic struct {
 	ID   protocol.UUID
 	// Partitions are indexed by partition number, without gaps.
 	Partitions []*Partition
-	// Cipher has the keys of an encrypted topic, and is nil for any other. A topic never loses a key.
+	// Cipher holds the keys of an encrypted topic. It is nil if the topic is not encrypted. Keys are never removed from a topic.
 	Cipher *keys.Cipher
 	// SealedOnly is true if the topic has been encrypted since its creation.
 	SealedOnly bool
 	// Mirror is nil unless the topic mirrors or has mirrored a topic of another cluster.
 	Mirror *TopicMirror
-	// ObjectKey seals its remote segments. It is nil until a cluster with a key uploads the first one.
+	// ObjectKey encrypts the topic's remote segments. It is nil until the first segment is uploaded, and stays nil in a cluster without
+	// an encryption key.
 	ObjectKey *keys.Key
-	// UndeletedEpoch is the leader epoch with which the partitions came back when the topic was last undeleted, or 0.
+	// UndeletedEpoch is the leader epoch that the partitions got when the topic was last undeleted. It is 0 if the topic never was.
 	UndeletedEpoch int32
 	// DeletionMarkers are in the order of their arrival. They stay after an undelete, because each new leader checks them.
 	DeletionMarkers []DeletionMarker
