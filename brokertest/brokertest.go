@@ -2,15 +2,14 @@
 //
 //	address := brokertest.Start(t).Address()
 //
-// It listens on loopback, on a port of the system's choice, keeps its data in a temporary
-// directory, in memory where that is possible, and ends with the test.
-// Options are Kafka configurations:
+// It listens on loopback, on a port of the system's choice, keeps its data in a temporary directory, in memory where that is possible, and
+// stops when the test ends. Options are Kafka configurations:
 //
 //	b := brokertest.Start(t, "num.partitions=3", "auto.create.topics.enable=false")
 //
-// The option "as=2.8" gives the broker the APIs, versions and defaults of that release of Apache Kafka, and
-// "brokers=3" makes it the first of a cluster. "barnabas.apply.files=testdata/kafka.yaml" creates the topics, users, ACLs
-// and schemas that the file declares; see docs/guides/apply.md.
+// The option "as=2.8" gives the broker the APIs, versions and defaults of that release of Apache Kafka, and "brokers=3" makes it the first
+// broker of a cluster of three. "barnabas.apply.files=testdata/kafka.yaml" creates the topics, users, ACLs and schemas that the file
+// declares; see docs/guides/apply.md.
 //
 // All tests of a package can share a broker that TestMain starts with [Open]. [Broker.AddRule] makes requests fail,
 // [Broker.Cause] triggers events such as a leader change or a full disk, [Broker.Advance] moves the clock, and

@@ -1,6 +1,8 @@
-// Package tracking feeds the table of clients of package activity. A [Conn] reports what the requests of one connection do, and
-// why they fail. [Rejected] reports the clients that fail before their first request. A [Review] asks the other brokers whether
-// such a failure still holds.
+// Package tracking reports what Kafka clients do to the table of package activity, which counts it and finds the clients that keep
+// failing.
 //
-// No response to a Kafka request depends on this package.
+// A [Conn] reports the requests of one connection, and why they fail. [Rejected] reports clients that fail before their first request, for
+// example at the login. A [Review] asks the other brokers whether the cause of a failure still exists.
+//
+// The package only observes requests. It does not reject them or change their responses.
 package tracking

@@ -1,5 +1,7 @@
-// Package internaltopic lets coordinators keep their state in Kafka's internal topics: it reads a
-// partition that this broker leads from its beginning, and appends batches that are then replicated.
+// Package internaltopic lets coordinators keep their state in Kafka's internal topics: it reads a partition that this broker leads from
+// its beginning, and appends batches that are then replicated.
+//
+// [Storage] connects package coordinator, which decides what to write, to package replication.
 package internaltopic
 
 import (

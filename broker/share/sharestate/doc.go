@@ -6,8 +6,8 @@
 // a key selects that partition. The leader of a partition that a share group consumes reads the state from here and writes
 // its changes back.
 //
-// A request changes the state in memory first, and gets its response when its records and all earlier ones are replicated. If they
-// cannot be written, the change is reverted, or the state is reloaded from the log.
+// A request changes the state in memory first. It gets its response when the records that store this change, and all earlier records, are
+// replicated. If the records cannot be written, the change is reverted, or the state is reloaded from the log.
 //
 // Every request method calls its done function exactly once, now or later, from any goroutine and
 // with no lock of this package held. Methods may be called from any number of goroutines.

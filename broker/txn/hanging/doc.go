@@ -1,6 +1,6 @@
-// Package hanging finds hanging transactions (KIP-664): those that are open in a partition although no coordinator will
-// write their marker there. Readers of committed records stop at such a transaction for good, and so does compaction.
+// Package hanging finds hanging transactions (KIP-664). A transaction hangs if it is open in a partition, but no coordinator will ever
+// write its commit or abort marker there. Consumers with read_committed then stop at that transaction forever, and so does compaction.
 //
-// The broker, which reports them, and the command that ends them both decide with [Find]. It sends only Kafka requests, so
-// the coordinators may be brokers of Apache Kafka.
+// The broker reports such transactions, and a command aborts them. Both use [Find]. It sends only standard Kafka requests, so the
+// coordinators may be brokers of Apache Kafka.
 package hanging
