@@ -7,8 +7,8 @@
 //
 //	b := testbroker.Start(t, "num.partitions=3", "auto.create.topics.enable=false")
 //
-// The option "as=2.8" gives the broker the APIs, versions and defaults of that release of Apache Kafka, and "brokers=3" makes
-// it the first of a cluster.
+// The option "as=2.8" gives the broker the APIs, versions and defaults of that release of Apache Kafka, and "brokers=3" makes it the first
+// broker of a cluster of three.
 //
 // All tests of a package can share a broker that TestMain starts with [Open]. [Broker.AddRule] makes requests fail,
 // [Broker.Cause] triggers events such as a leader change or a full disk, [Broker.Advance] moves the clock, and

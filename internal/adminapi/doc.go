@@ -1,12 +1,12 @@
-// Package adminapi has the calls of Barnabas that Kafka has no request for. Each is a method of one API, BarnabasAdmin
-// ([protocol.KeyAdmin]), with JSON as its request and its response.
+// Package adminapi defines the administration calls that Barnabas adds to Kafka's protocol, for example to list incidents or to undelete a
+// topic. All of them are methods of one extra Kafka API, BarnabasAdmin ([protocol.KeyAdmin]), whose requests and responses carry JSON.
 //
-// [Methods] is the one table of them. A row has the method's types, its permissions and what the audit log records. Dispatch,
-// authorization, the audit log and docs/reference/protocol-support.md all read it. A tool uses [Method.Call] or [Paged.All]. A
-// broker passes requests to a [Mux], at which its parts register their handlers.
+// [Methods] is the table of these methods. A row gives the method's types, the permissions that it needs, and what the audit log records.
+// Dispatch, authorization, the audit log and docs/reference/protocol-support.md all use this table. A tool calls a method with
+// [Method.Call]. A broker passes requests to a [Mux]. The handlers are not in this package: each feature registers its own at the Mux.
 //
-// A response that grows with the cluster is a [Paged] list. The broker keeps nothing between two pages, so each is authorized
-// anew, and shows the state at its own time.
+// A response that grows with the cluster is a [Paged] list, and [Paged.All] reads all its pages. The broker keeps no state between two
+// pages. So each page is authorized separately, and the pages together are not a consistent snapshot.
 //
-// The packages below this one have the larger types of requests and responses.
+// The packages below this one define the larger types of requests and responses.
 package adminapi

@@ -1,14 +1,15 @@
-// Package cli implements the administration commands of the barnabas program: topic, group, config, produce, consume,
-// cluster and others. It hands Apache Kafka's own tools to package kafkatools; what both need is in and below package cmdline.
+// Package cli implements the administration commands of the barnabas program: topic, group, config, produce, consume, cluster and others.
+// Package nodecmd adds the commands that run or inspect a node. Package kafkatools imitates Apache Kafka's own tools, and the code that it
+// shares with this package is in and below package cmdline.
 //
-// [Run] runs the program's one command tree, on cobra; help, completion, docs/reference/cli.md and dispatch all read it. Package
-// nodecmd has the tree's commands that run or inspect a node. A [command] declares an administration command, and becomes a
-// cobra command only when it is needed. A call has one [env], opens at most one client, and
-// returns an exit code. Results are plain structs, shown as a table or as JSON; what went
-// wrong is a [session.Failure], which says what, why and what to do about it.
+// [Run] runs the program's command tree, which is built on cobra. Help, completion and docs/reference/cli.md come from the same tree. A
+// [command] declares an administration command, and becomes a cobra command only when it is needed. Each run of a command has one [env],
+// opens at most one client, and returns an exit code. Results are plain structs, which are shown as a table or as JSON. An error is a
+// [session.Failure], which says what went wrong, why, and what to do about it.
 //
-// The package speaks to any Kafka cluster through franz-go and uses no code of our broker. There are two exceptions: the
-// rules of ACLs (package acl), which are the same on every Kafka, and `cluster recover`, which works on the files of a
-// stopped node. The connection is configured with the properties of a Kafka client (package clientconf). The package has no
-// global state and does no work at program start, so it adds no overhead when the program runs as a broker.
+// Most commands send standard Kafka requests through franz-go, and work with any Kafka cluster. Those for the features that Barnabas adds
+// use package adminapi. A few use the broker's own packages: for example, `cluster recover` works on the files of a stopped node, and
+// `audit` reads its audit log. The connection is configured with the properties of a Kafka client (package clientconf).
+//
+// The package has no global state and does no work at program start, so it adds no overhead when the program runs as a broker.
 package cli

@@ -1,8 +1,13 @@
-// Package node wires one process of a cluster together, for the program and for package brokertest.
+// Package node assembles one process of a cluster, a [Node], from its parts. The program and package brokertest both use it. A node has
+// data directories and a metadata store. Unless it is only a controller, it also has a broker.
 //
-// [Open] starts the parts in this order, and [Node.Close] ends them in the opposite one: the administration port, the data
-// directories, the metadata store, the broker, the HTTP listeners (console, REST API, schema registry, metrics), the checks
-// for incidents and the balancer. [Run] adds the program's log lines and the notifications to systemd.
+// [Open] starts the administration port first. It then calls [Decide], which checks the configuration and chooses the metadata store
+// before anything is written. Next it opens the data directories, the metadata store and the broker, with the HTTP listeners (console,
+// REST API, schema registry, metrics) and the services. A [Service] is a feature that runs beside the broker, such as tiered storage or
+// the balancer. [Run] adds the program's log lines and the notifications to systemd.
 //
-// It is the only package that knows which metadata store is in use.
+// [Node.Close] stops the services and the broker, then closes the data directories, and then the store. It closes the administration port
+// last, so that the process counts as alive during a long stop.
+//
+// This package chooses the implementation of metadata.Store. The broker sees only that interface.
 package node

@@ -1,6 +1,6 @@
-// Package testkit has the one way in which tests and benchmarks wait for a condition, and [DependOn] for Go's test cache. The
-// packages below it have the other tools that the tests of several packages share. It imports only the standard library, so
-// every test can use it.
+// Package testkit provides [Eventually], with which tests and benchmarks wait for a condition, and small helpers such as [DependOn] for
+// Go's test cache. The packages below it provide the other tools that the tests of several packages share. It imports only the standard
+// library and internal/base/platform, so tests can use it without an import cycle.
 package testkit
 
 import (

@@ -11,5 +11,5 @@
 // the second. A command that waits has not been sent, so the second store carries it out. A command that the first store had
 // begun may or may not have taken effect, and ends with REQUEST_TIMED_OUT.
 //
-// The package does not decide when to change, or whether the second store has all that the first had committed.
+// The package does not decide when to change, and does not check that the second store contains everything that the first had committed.
 package switchstore

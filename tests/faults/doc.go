@@ -5,7 +5,7 @@
 //	go test -tags peers,long -v -timeout 0 ./tests/faults -run TestClusterFaults/default -only kill,freeze -n 2
 //	go test -tags peers,long -v -timeout 0 ./tests/faults -run TestSoak -d 20m -round-trip 20ms -loss 0.001
 //
-// A seed repeats the choices; what coincides differs all the same. A failed test keeps its directory.
+// A seed repeats the random choices, but not the timing, so two runs can still differ. A failed test keeps its directory.
 //
 // A scenario combines brokers (package cluster), faults (faults_test.go) and ledgers (package ledger), each of which says what
 // must hold. In the end all brokers are stopped cleanly, the replicas of each partition are equal byte for byte, and after a

@@ -1,7 +1,9 @@
-// Package incident has the table of incidents, and defines an open one. A tool gets those of a broker with adminapi.Incidents.
+// Package incident defines incidents: problems that a broker has found and reports to the operator, such as a lost metadata quorum.
 //
-// Package health finds the incidents and keeps their list. This package knows nothing of the broker, so that tools can
-// import it.
+// Each [Kind] of incident has a [Row] in one table, which the log, the probes, the metrics and the tools all use. An [Incident] is one
+// problem that is open now. A tool gets the open incidents of a broker with adminapi.Incidents.
+//
+// Package health finds the incidents and keeps their list. This package does not import the broker, so that tools can import it.
 package incident
 
 import (

@@ -1,4 +1,5 @@
-// Package mirrorapi has the requests that control mirrors, and what brokers report of them.
+// Package mirrorapi defines the requests that control mirrors, and the [Report] in which brokers describe the state of a mirror. A mirror
+// copies topics from another cluster. Package mirrorctl sends these requests, and package mirror serves them.
 package mirrorapi
 
 import (

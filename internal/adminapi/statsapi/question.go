@@ -1,5 +1,5 @@
-// Package statsapi has the queries that the console sends to a broker, and their responses. Package stats records what they
-// show, and describes the permissions that each part needs.
+// Package statsapi defines the [Question] with which the web console asks a broker for statistics, and the response to it. Package stats
+// records these statistics, and documents which permission each of them needs.
 package statsapi
 
 import (

@@ -1,5 +1,5 @@
-// Package trafficapi has what a broker reports about the traffic of clients and topics, and adds up the reports of several
-// brokers. All rates are averages of the last 15 to 30 seconds.
+// Package trafficapi defines what a broker reports about the traffic of clients and topics, and adds up the reports of several brokers.
+// All rates are averages of the last 15 to 30 seconds.
 package trafficapi
 
 import (

@@ -1,8 +1,9 @@
-// Package keys has the keys for encryption at rest and for the audit log, and the one cipher that uses them.
+// Package keys provides the secret keys for encryption at rest and for the audit log, and the cipher that encrypts with them.
 //
-// A [Key] is 32 random bytes. A [Ring] is the keys of one file or one topic, newest first. A [Source] reads the operator's
-// ring from a file or a command. A [Cipher] seals bytes with the newest key of a ring, and opens them with any of its keys.
+// A [Key] is 32 random bytes. A [Ring] is the list of keys of one key file or one topic, newest first. A [Source] reads the operator's
+// ring from a file or from the output of a command. A [Cipher] encrypts ("seals") bytes with the newest key of a ring, and decrypts
+// ("opens") them with any key of the ring. So old data stays readable after a new key is added.
 //
-// All types may be used from any goroutine. The package does not know what is sealed;
-// docs/decisions/0007-encryption-at-rest.md has the design.
+// All types may be used from any goroutine. The package does not know what it encrypts; docs/decisions/0007-encryption-at-rest.md
+// describes the design.
 package keys

@@ -7,10 +7,10 @@
 // classes of pools, in this order:
 //
 //  1. Fixed pools, for metadata and replicas, have constant limits, because the controller enforces these for the whole cluster.
-//  2. Lasting pools, for stored state such as groups, share a fixed part of what those limits leave. So a peak of requests never
-//     causes a group to be rejected.
-//  3. Work pools, for requests and tasks, borrow all memory that the first two classes are not using. If those classes grow, a
-//     work pool gets no further memory until it is within its limit again.
+//  2. Lasting pools, for stored state such as groups, share a fixed part of the remaining memory. So a peak of requests never causes a
+//     group to be rejected.
+//  3. Work pools, for requests and tasks, borrow all memory that the first two classes are not using. If those classes grow, a work pool
+//     gets no further memory until it is within its limit again.
 //  4. Caches borrow only while plenty of memory is free, and shrink before work has to wait.
 //
 // Most pools also have a reserve, which is never lent to another pool. Work in one pool often waits for work in another: for

@@ -1,4 +1,8 @@
 // Package pattern compiles the regular expressions that clients send, and matches them at a bounded cost.
+//
+// A short expression can take much time and memory. So [Compile] rejects an expression that is too large once its repetitions are
+// expanded, and a [Matcher] counts the steps that matching takes, which package regexp does not report. Any number of goroutines may share
+// a [Pattern], but each needs its own Matcher.
 package pattern
 
 import (

@@ -1,5 +1,5 @@
-// Package privatefile creates and replaces small files that may hold secrets. From its first byte on, only its owner can
-// read such a file.
+// Package privatefile creates and replaces small files that may hold secrets. Only the file's owner can read it, even while it is being
+// written.
 package privatefile
 
 import (

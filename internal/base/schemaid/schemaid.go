@@ -1,5 +1,6 @@
-// Package schemaid reads how a record names its schema, in the format of Confluent's serializers. Brokers, which know no
-// schemas, and the tools share it.
+// Package schemaid finds out which schema a record's key or value was written with, in the formats of Confluent's serializers. The
+// schema's id is either at the start of the data ([ParsePrefix]) or in a record header ([ParseHeader]). The package does not look the
+// schema up, so both the broker and the tools can use it.
 package schemaid
 
 import (

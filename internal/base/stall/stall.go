@@ -1,5 +1,9 @@
-// Package stall measures how long work waits: the age of operations that have not ended, and the share of the recent time that
-// delays have taken. It decides nothing. All methods may be called from any goroutine.
+// Package stall measures how long work has to wait, so that a node can notice a hanging disk or a paused process.
+//
+// [Operations] reports the age of operations that have not ended. [Delays] reports what share of the recent time was lost to delays, and
+// [WatchPauses] records as delays the times in which the process was not run. [Processors] measures how busy the CPUs are.
+//
+// The package only measures; its callers decide what to do. All methods may be called from any goroutine.
 package stall
 
 import (

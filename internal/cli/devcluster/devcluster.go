@@ -1,4 +1,5 @@
-// Package devcluster runs a cluster of several brokers on one machine, to try things out.
+// Package devcluster implements `barnabas dev-cluster`. [Run] starts several brokers as child processes on one machine, so that a user can
+// try out a cluster.
 package devcluster
 
 import (

@@ -1,5 +1,6 @@
-// Package migrate moves a cluster of Apache Kafka on ZooKeeper to Barnabas, one broker after the other, and then away from ZooKeeper.
-// Only the steps leave and cancel write to ZooKeeper. Package kraft is for a cluster in KRaft mode.
+// Package migrate moves an Apache Kafka cluster that runs on ZooKeeper to Barnabas, for `barnabas migrate`. First the brokers are replaced
+// one after the other, and then the metadata leaves ZooKeeper. Only the subcommands leave and cancel write to ZooKeeper. Package kraft
+// handles clusters in KRaft mode.
 package migrate
 
 import (

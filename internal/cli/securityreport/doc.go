@@ -1,6 +1,6 @@
-// Package securityreport makes the page of `barnabas security report`.
+// Package securityreport builds the output of `barnabas security report`.
 //
-// [Collect] asks a cluster and returns a [Report]. Only collect.go sends requests; the rest is pure. Permissions are decided by
-// package acl, with the options that the brokers report. A part that could not be read is named in Report.NotSeen, and
-// causes no finding.
+// [Collect] asks a cluster and returns a [Report]. Only collect.go sends requests; the rest is pure. Permissions are decided by package
+// acl, with the options that the brokers report. A part that could not be read is listed in Report.NotSeen, and is not reported as a
+// problem.
 package securityreport

@@ -1,4 +1,5 @@
-// Package testbroker is the command that runs a broker for the tests of an application, in any language.
+// Package testbroker implements `barnabas test-broker`, which runs a broker of package brokertest for the tests of an application in any
+// language. The broker stops when its standard input is closed or its parent process exits, so it does not outlive the tests.
 package testbroker
 
 import (

@@ -1,9 +1,13 @@
-// Package mirrorctl is the operator's side of mirrors: their commands, and the steps of a promotion, a failover and a
-// failback. It prints nothing.
+// Package mirrorctl implements the operator's commands for mirrors. A mirror copies topics from another cluster, the source; package
+// mirror does that inside the brokers.
 //
-// Each step can be repeated, and names the version of the topics' state on which it is based. So a command can be run
-// again after an interruption, and two commands cannot mix their steps. A command also belongs to the state in which it
-// began, and ends if another one has changed the mirror since; see [metadata.MirrorCommand].
+// A [Client] controls one mirror. [Client.Promote] makes the topics writable once they are equal to the source's. [Client.Failover] makes
+// them writable as they are, and needs no response from the source. [Client.Undo] makes them follow the source again. The package prints
+// nothing.
+//
+// A command consists of several steps. Each step can be repeated, so an interrupted command can simply be run again. Each step also names
+// the version of the topics' state on which it is based, so two commands cannot mix their steps. If another command has changed the mirror
+// since this one began, this one fails with [ErrOvertaken]; see [metadata.MirrorCommand].
 package mirrorctl
 
 import (

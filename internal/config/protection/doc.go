@@ -1,7 +1,10 @@
-// Package protection describes what keeps clients without a login, and people with a Deny, away from a node's data. It finds what a
-// change takes away.
+// Package protection detects a configuration change that would leave a node's data less protected. For example, a lost setting can turn
+// the authorizer off, open a listener to clients without a login, or remove the source of the groups that a Deny ACL names.
 //
-// A [State] is the result of a configuration, whichever settings lead to it. [Check] is the one comparison. A start, doctor and
-// can-restart call it with the state of the node's last run, and the job of the Helm chart with that of the present pods. The package
-// is pure.
+// A [State] describes the protection that a configuration gives, independent of which settings produce it. [Check] compares an earlier
+// State with a new configuration. It returns each [Reduction], and an error unless the operator has allowed them all with the setting
+// [Key]. A starting node and the commands doctor and can-restart compare with the node's last run. The job of the Helm chart compares with
+// the running pods.
+//
+// The package does no I/O.
 package protection

@@ -1,6 +1,6 @@
-// Package extensions wires the parts of a node that take long to compile, and that most tests of applications never run: S3,
-// mirrors, and the HTTP listeners with the schema registry, the REST API, the console and the metrics. The program passes
-// [All] to its node. Package brokertest does not import this one.
+// Package extensions wires the parts of a node that take long to compile, and that most tests of applications never run: S3, mirrors, and
+// the HTTP listeners with the schema registry, the REST API, the console and the metrics. The program passes [All] to its node. Package
+// brokertest does not import this package; a test that needs these parts imports brokertest/full.
 package extensions
 
 import (

@@ -1,9 +1,11 @@
-// Package health logs what is wrong with a broker or its cluster, what the consequences are, and which command to run
-// next.
+// Package health finds incidents. An incident is a problem of a broker or its cluster, reported with its consequences and with the command
+// that the operator should run next. Package incident lists the kinds of incidents.
 //
-// A [Watch] checks the state of the node every few seconds, and keeps the list of open incidents. It changes nothing. The log has
-// the beginning and the end of each incident, and a rare reminder. /readyz, the gauge barnabas_incidents, the console, `cluster status`
-// and `top` show the same list; the tools get it with adminapi.Incidents. Package incident has the table of kinds.
+// A [Watch] checks the state of the node every few seconds, and keeps the list of open incidents. It repairs nothing. It logs the
+// beginning and the end of each incident, and an occasional reminder in between. /readyz, the gauge barnabas_incidents, the console,
+// `cluster status` and `top` all show this list; the tools get it with adminapi.Incidents. One goroutine at a time may run the checks of a
+// Watch.
 //
-// [NextStart] runs the checks of what a restart would need, which read files and run commands, apart from the watch.
+// [NextStart] checks whether the running node could start again. These checks read files and run commands, which can hang, so they have
+// goroutines of their own and cannot delay the Watch.
 package health

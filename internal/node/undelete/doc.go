@@ -1,10 +1,10 @@
-// Package undelete brings deleted topics and dropped remote records back, and removes what can no longer come back.
-// docs/decisions/0013-undelete.md has the design.
+// Package undelete brings back deleted topics, and records that were dropped from the object store. Their data is kept for a while; when
+// that time is over, or an operator purges the topic, this package removes it. docs/decisions/0013-undelete.md describes the design.
 //
-// Three places have the parts of a deleted topic: the metadata has its [metadata.DeletedTopic], each broker has its
-// [log.KeptLog], and the object store has its objects. The metadata decides: a broker deletes the files that it no longer
-// names, and the garbage collection deletes the objects.
+// A deleted topic is kept in three places: a [metadata.DeletedTopic] in the metadata, a [log.KeptLog] for each replica on the brokers, and
+// its objects in the object store. The metadata decides what stays. Once it no longer lists the topic, the brokers delete their files, and
+// garbage collection deletes the objects.
 //
-// A [Service] serves the commands on any broker. The plan of an undelete is a pure function of the metadata and of what the
-// brokers report.
+// Each broker has a [Service], which serves the operator's commands and is safe for concurrent use. The plan of an undelete is a pure
+// function of the metadata and the brokers' reports.
 package undelete

@@ -5,5 +5,8 @@
 // client with the same principal. Clients log in with the name and password of a user (HTTP Basic), with a bearer token or
 // with a certificate. The request body is not read until the client is authenticated.
 //
-// With a [Site] the clients are people with browsers, who log in by a form or at a [Provider], and have a session.
+// A [Site] configures a listener for people with browsers. They log in with a form or at an OpenID Connect [Provider], and then have a
+// session.
+//
+// The packages console, rest and registry below this one provide the handlers.
 package web

@@ -1,7 +1,7 @@
-// Package fuzzcost holds fuzz targets to a bound on what one input may cost.
+// Package fuzzcost fails a fuzz target if one input costs too much.
 //
-// Fuzzing finds panics by itself. It does not see a short input that costs much memory or CPU time, which for
-// bytes from a socket is as bad. A target defers [Bound] around its work.
+// Fuzzing finds panics by itself. It does not see a short input that costs much memory or CPU time, which is just as bad if the input
+// comes from a socket. A target defers [Bound] around its work.
 package fuzzcost
 
 import (

@@ -5,9 +5,8 @@
 //		metadatatest.Run(t, func(t *testing.T, o metadatatest.Options) metadata.Store { ... })
 //	}
 //
-// The suite brings a few brokers and a schema of its own, and expects error codes and, where
-// clients show them, the words of Kafka's controller. A test in tests/compat/kraft runs it under a
-// controller of Apache Kafka; apache.go names the exceptions.
+// The suite brings a few brokers and a schema of its own, and expects the error codes of Kafka's controller. Where clients show the error
+// messages, it expects those too. A test in tests/compat/kraft runs it under a controller of Apache Kafka; apache.go names the exceptions.
 //
 // FixedStore is a store for tests of other packages.
 package metadatatest

@@ -1,12 +1,10 @@
-// Package peers installs and starts the programs that the tests put beside Barnabas:
-// Apache Kafka brokers, and Kafka clients old and new in five languages.
+// Package peers installs and starts the programs that tests run beside Barnabas: Apache Kafka brokers, old and new Kafka clients in five
+// languages, and servers such as ZooKeeper, OpenLDAP and S3.
 //
-// A [Cache] is a folder outside the repo; what it installs it installs once, with the
-// ordinary package clients of each language, and finds again on the next run. A [Broker]
-// is one running process, Apache's or ours, on free ports with a data directory that
-// outlives it, so that a test can stop, kill and restart it. An [Adapter] is one client
-// behind one small line protocol, so that the same test speaks to all of them.
+// A [Cache] is a folder outside the repository. Each program is installed there once, with the usual package manager of its language, and
+// later runs reuse it. A [Broker] is a process of Apache Kafka or Barnabas on free ports. Its data directory outlives the process, so that
+// a test can stop, kill and restart it. A [Client] is one client library behind a common interface, so that the same test works with all
+// libraries.
 //
-// Nothing here knows what is tested. Every process that is started ends with the test
-// that started it, also when the test dies.
+// The package does not know what is tested. Every process ends with the test that started it, even if the test crashes.
 package peers

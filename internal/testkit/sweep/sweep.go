@@ -1,4 +1,5 @@
-// Package sweep makes requests that name one thing in every field, for tests that go over all APIs.
+// Package sweep builds requests for tests that go over all Kafka APIs. [Request] puts a name into every field that can hold one, so that a
+// test can check the permissions of each API without a handwritten request.
 package sweep
 
 import (

@@ -7,6 +7,6 @@
 // moment it should have been sent to its arrival at a consumer. Latencies go into a
 // [Histogram].
 //
-// Nothing here retries: an error code in a response ends the load, since a figure with
-// errors in it is not a figure.
+// Nothing here retries: an error code in a response ends the load, because a measurement that includes failed requests would be
+// misleading.
 package replay

@@ -1,4 +1,4 @@
-// Command start runs one broker of the tests by hand until it is interrupted:
+// Command startpeer runs one broker of the tests by hand until it is interrupted:
 //
 //	go run ./tests/tools/startpeer -broker apache-3.9.2 -port 9092 -dir /tmp/apache
 package main

@@ -1,3 +1,3 @@
-// Package aclflags has the flags that `barnabas acl` and kafka-acls.sh share, and turns them into ACLs and filters. Its
-// errors are in the words of Kafka's tool. It sends no requests.
+// Package aclflags has the flags that `barnabas acl` and kafka-acls.sh share, and turns them into ACLs and filters. Its error messages are
+// the same as those from Kafka's tool. It sends no requests.
 package aclflags

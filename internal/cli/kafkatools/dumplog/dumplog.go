@@ -1,5 +1,5 @@
-// Package dumplog prints the files of a partition as Apache Kafka's kafka-dump-log.sh does: segments, indexes and snapshots.
-// It needs no cluster. Package cli has the tool's flags, and the tests that compare its output with Apache's.
+// Package dumplog prints the files of a partition as Apache Kafka's kafka-dump-log.sh does: segments, indexes and snapshots. It needs no
+// cluster. Package kafkatools parses the tool's flags. The tests that compare its output with Apache's are in package cli.
 package dumplog
 
 import (

@@ -4,5 +4,6 @@
 // Each request is made with the permissions of its caller: a Kafka client dedicated to that caller sends it to the brokers as if
 // the caller had connected itself. See [Options].
 //
-// Each route lists its query parameters and names a struct for its body. Anything else in a request is rejected by name.
+// Each route lists its query parameters and names a struct for its body. A request with any other parameter or field is rejected, and the
+// error names it.
 package rest
