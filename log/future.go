@@ -60,8 +60,8 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	return future, nil
 }
 
-// RestartCopyOf empties the future log l, which then begins at start. If the earlier records are in the object store, it takes over
-// their producers.
+// RestartCopyOf empties the future log l, so that the copy of the log current begins again at the offset start. In a tiered topic, the
+// records below start remain in the object store, and are not copied. So l then takes the producer state for those records from current.
 func (l *Log) RestartCopyOf(current *Log, start int64) error {
 	if !current.Config().RemoteStorage {
 		return l.TruncateFullyAndStartAt(start, l.LeaderEpoch())
@@ -96,8 +96,8 @@ func (l *Log) divergesAt(current *Log) int64 {
 	return l.DivergingOffset(epoch, end)
 }
 
-// TruncateDiverging removes from a future log the records that the current log no longer has. It must be called before
-// each step of filling the future log. The copy begins again in three cases:
+// TruncateDiverging removes from the future log l the records that the current log no longer has. The current log can be truncated at any
+// time during a move, so this must be called before each step of filling l. In three cases l is emptied, and the copy begins again:
 //
 //   - The current log was truncated, and there are no leader epochs that show where the logs diverge.
 //   - A truncation has lowered the start of the current log. The future log cannot grow at its front.
@@ -141,11 +141,12 @@ func (l *Log) Truncations() uint32 {
 	return l.truncations.Load()
 }
 
-// SwapFuture makes the future log the current one and deletes the old one. The caller must have let the future log catch
-// up, and must prevent appends until SwapFuture returns. The callback taken receives the new log after it has become
-// current and before the old one is closed, so that readers always find one of the two open. If SwapFuture returns both a
-// log and an error, the swap succeeded but the old log could not be removed. The caller should flush the future
-// log before it stops appends, so that little is left to sync here.
+// SwapFuture completes a move between data directories: it makes the future log the current one, and deletes the old one. The caller must
+// have let the future log catch up, and must prevent appends until SwapFuture returns. The caller should flush the future log before it
+// stops appends, so that little is left to sync here.
+//
+// The callback taken receives the new log after it has become current and before the old one is closed, so that readers always find one of
+// the two open. If SwapFuture returns both a log and an error, the swap succeeded but the old log could not be removed.
 //
 // The order is such that a crash always leaves a complete log under the partition's name:
 //

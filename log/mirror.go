@@ -7,8 +7,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// AppendMirrored is [Log.AppendAsFollower] for whole batches of magic 2 from another cluster. It seals them if the topic is
-// encrypted. They may be larger than a segment together, so some may have been appended although it returns an error.
+// AppendMirrored appends whole batches of magic 2 that a mirror has fetched from another cluster. Like [Log.AppendAsFollower], it keeps
+// their offsets. If the topic is encrypted, it encrypts them first.
+//
+// The batches together may be larger than a segment, so they are appended in several parts. After an error, the earlier parts stay in the
+// log.
 func (l *Log) AppendMirrored(batches []byte, leaderEpoch int32) error {
 	cfg := l.Config()
 	if cfg.LacksKey {
