@@ -103,7 +103,8 @@ type remoteVerification struct {
 	until      time.Time // the deadline for retries while the coordinator is busy or unavailable
 }
 
-// verificationPause is the pause before a coordinator is asked again: one of Apache Kafka that is busy, or one that is unavailable.
+// verificationPause is the pause before a verification is retried. It is retried if the coordinator is unavailable, or if a coordinator of
+// Apache Kafka responds with CONCURRENT_TRANSACTIONS.
 const verificationPause = 20 * time.Millisecond
 
 // canBatchVerification reports whether the verification next may be sent in the same request as the verifications in taken. A

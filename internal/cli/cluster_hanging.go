@@ -169,8 +169,9 @@ func hiddenIDsFailure() error {
 		Advice: "Allow Describe on the transactional id '*', and deny it on none."}
 }
 
-// checkNoHiddenIDs returns an error if the ACLs hide a transactional id from this user. A live transaction with such an id
-// would seem to have no coordinator. [hanging.Find] tries only ids that it makes up, so this tries one id for each ACL.
+// checkNoHiddenIDs returns an error if the ACLs hide any transactional id from this user. A live transaction with a hidden id would seem
+// to have no coordinator, and so to be hanging. [hanging.Find] tests the user's permission only with ids that it makes up, which misses an
+// ACL for a specific id or prefix. So this function tests one id for each ACL.
 func (a *admin) checkNoHiddenIDs(ctx context.Context) error {
 	filter := acl.Everything
 	filter.ResourceType = acl.TransactionalIDResource

@@ -45,10 +45,11 @@ type clusterStatus struct {
 	Controllers []brokerStatus `json:"controllers,omitempty"`
 	// Drained also has the ids that Brokers lacks: ZooKeeper forgets a broker that has stopped without replicas.
 	Drained []int32 `json:"drained,omitempty"`
-	// Incidents has the fields behind the sentences of Problems and Notices.
+	// Incidents contains the same information as Problems and Notices, as structured fields instead of sentences.
 	Incidents []incident.Incident `json:"incidents"`
 
-	// The text has the notices of applications in a short form.
+	// Notices mixes notices about the cluster with notices about applications. The text output shows the second kind in a shorter form, so
+	// these two fields keep them apart.
 	clusterNotices []string
 	applications   []incident.Application
 	columns        int
@@ -130,7 +131,8 @@ func summarizeCluster(s *ops.State, own ...incident.Incident) clusterStatus {
 // isSettled reports whether the cluster is healthy, and no reassignment is in progress.
 func (s *clusterStatus) isSettled() bool { return s.Healthy && s.Moving == 0 }
 
-// isAvailable is isSettled without the incidents that need an operator.
+// isAvailable reports whether no node, leader or replica is missing, and no reassignment is in progress. Unlike isSettled, it ignores the
+// other incidents, which need an operator and do not end by waiting.
 func (s *clusterStatus) isAvailable() bool {
 	return s.Moving == 0 && !slices.ContainsFunc(s.Incidents, func(i incident.Incident) bool { return i.Row().IsAboutAvailability })
 }

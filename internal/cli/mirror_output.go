@@ -17,12 +17,14 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Each output begins with its sums and its warnings. The rows follow, because there can be thousands.
+// The output of each mirror command begins with the totals and the warnings. The rows come last, because there can be thousands of them,
+// and they would hide the warnings.
 
 // namesInLine is the number of names after which a line only counts the others. The JSON has all.
 const namesInLine = 20
 
-// printLine writes a line that has names or texts of the source.
+// printLine writes a line that may contain names or messages from the source cluster. The source is not trusted, so control characters are
+// escaped before they reach the terminal.
 func printLine(w io.Writer, format string, args ...any) {
 	fmt.Fprintln(w, session.EscapeControls(fmt.Sprintf(format, args...)))
 }
@@ -78,7 +80,8 @@ func writeSkipped(w io.Writer, r mirrorapi.Report) {
 	}
 }
 
-// mirrorActivity says whether a mirror copies its topics. A topic of a plan has no state if it is new.
+// mirrorActivity returns a sentence that says whether the mirror is copying all its topics. In the report of a plan, a new topic has no
+// state yet. So the function counts the topics whose state means that they are not copied.
 func mirrorActivity(r mirrorapi.Report) string {
 	idle := len(r.In(metadata.MirrorFailed, metadata.MirrorSwitching, metadata.MirrorDraining, metadata.MirrorWritable))
 	if idle == 0 {
@@ -315,7 +318,8 @@ func writePromotion(w io.Writer, r mirrorapi.Report) {
 
 const comparedEqual, alreadyWritable = "equal", "it is writable already"
 
-// comparisonOf says "equal" only of a topic that was compared just now.
+// comparisonOf describes the result of comparing a topic with the source. It returns "equal" only for a topic in the state Mirroring,
+// because a topic in another state was not compared just now.
 func comparisonOf(t mirrorapi.Topic) string {
 	if t.State == metadata.MirrorWritable {
 		return alreadyWritable

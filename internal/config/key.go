@@ -58,7 +58,7 @@ type MirrorRule int8
 const (
 	MirrorNever  MirrorRule = iota // it belongs to each cluster, as the keys about replicas, disks and tiers do
 	MirrorIfSet                    // if the topic or the group sets it
-	MirrorAlways                   // also a default of the source, because it decides which records a topic takes and keeps
+	MirrorAlways                   // even if it is only the source's default, because it decides which records a topic accepts and keeps
 	MirrorIfTrue                   // a protection, which a mirror turns on and never off
 )
 

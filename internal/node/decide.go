@@ -20,7 +20,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Asking says how long [Decide] asks the controllers whose they are, if the configuration and the directories leave that open.
+// Asking sets how long [Decide] tries to detect whether the controllers run Barnabas or Apache Kafka. Decide contacts the controllers only
+// if neither the configuration nor the data directories show that.
 type Asking int
 
 // The ways to ask.
@@ -71,8 +72,8 @@ func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 	return d
 }
 
-// decideWithoutKeys is Decide without the operator's keys, whose command must not run as often as files are read. It reads
-// barnabas.apply.files only if readsDeclared is true.
+// decideWithoutKeys is Decide, except that it does not load the operator's encryption keys. Loading them can run an external command,
+// which must not happen each time a running node checks its files again. It reads barnabas.apply.files only if readsDeclared is true.
 func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDeclared bool) *Decisions {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)

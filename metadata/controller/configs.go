@@ -75,7 +75,9 @@ func (c *Controller) alterConfig(m *metadata.Image, budget *commandBudget, resou
 		}
 	}
 	if len(changes) == 1 && metadata.IsNodeState(changes[0].Name) && resource == (metadata.ConfigResource{Type: metadata.BrokerResource}) {
-		return records, nil // other settings that have become invalid must not hold it back
+		// A node is storing its own state, which is not a setting. Skip the validation, because it covers the whole configuration, and an
+		// unrelated setting that has become invalid would block this write.
+		return records, nil
 	}
 	if err := c.validateConfig(m, resource, values, old); err != nil {
 		return nil, err
@@ -257,8 +259,9 @@ func (c *Controller) validateConfig(m *metadata.Image, r metadata.ConfigResource
 	return nil
 }
 
-// checkNodeTakesConfig rejects settings for a node that is no broker. A voter may be left without any, because Apache Kafka's
-// tool for reassignments also removes the throttles of controllers.
+// checkNodeTakesConfig rejects dynamic settings for a node that is not a registered broker. For a node that is only a controller, it
+// accepts a change that leaves no settings. Apache Kafka's reassignment tool sends such a change when it removes the throttles of all
+// nodes.
 func (c *Controller) checkNodeTakesConfig(m *metadata.Image, id int32, values map[string]string) error {
 	switch {
 	case m.Broker(id) != nil:
@@ -306,7 +309,8 @@ func (c *Controller) replaceConfig(m *metadata.Image, budget *commandBudget, res
 			records = append(records, &metadata.ConfigRecord{Resource: resource, Name: name})
 		}
 	}
-	// A replacement never touches the state of nodes: its sender may know only an older one.
+	// Nodes keep some state in this configuration; see metadata.IsNodeState. The client that replaces the configuration may have read an
+	// older version of that state, so a replacement must neither change nor delete it.
 	records = slices.DeleteFunc(records, func(r metadata.Record) bool { return metadata.IsNodeState(r.(*metadata.ConfigRecord).Name) })
 	if err := c.validateConfig(m, resource, values, old); err != nil {
 		return nil, err

@@ -38,7 +38,8 @@ type Options struct {
 	Initial func() ([]metadata.Record, error)
 	// InitialFeatures returns the feature levels of a new cluster for which Initial has no records. It may be nil.
 	InitialFeatures func() ([]metadata.Record, error)
-	// InitialSecrets is like InitialFeatures, for records that a cluster with a key seals.
+	// InitialSecrets returns the records with secrets, such as the first SCRAM users, of a new cluster for which Initial has no records.
+	// If the operator has configured a key, they are encrypted before they are stored. InitialSecrets may be nil.
 	InitialSecrets func() ([]metadata.Record, error)
 	// Inherited returns a description of the metadata that Initial imports from Apache Kafka. If there is no such metadata,
 	// the function is nil or returns nil. It is called when a node with a Network has no cluster yet. If several voters have
@@ -47,11 +48,12 @@ type Options struct {
 	// ContinuesLog is true if Inherited describes a metadata log of Apache Kafka. The image versions and controller epochs of
 	// the new cluster then continue the offsets and epochs of that log; see origin.go.
 	ContinuesLog bool
-	// Founders, if set, create a new cluster together, as with ContinuesLog. This node is one of them. All must have the same
-	// Founders, Initial and Inherited. A node that has lost its store must not get them again.
+	// Founders, if set, are the voters that create a new cluster together, and must include this node. The cluster continues the versions
+	// and epochs of Inherited, as with ContinuesLog. All founders must be given the same Founders, Initial and Inherited. A node that has
+	// lost its store must not be given them again.
 	Founders []Founder
-	// NewestLevel is the highest level that this node reads, and the level of a cluster that it founds;
-	// [metadata.NewestLevel]. Only tests set it.
+	// NewestLevel is the highest level of the metadata format that this node can read. A cluster that this node creates starts at that
+	// level. The default is [metadata.NewestLevel]; only tests set another.
 	NewestLevel metadata.Level
 
 	// Controller configures the controller. Its LocalBroker is set to NodeID.
@@ -70,10 +72,10 @@ type Options struct {
 	// Voters are the nodes that keep the metadata, including this node if it is one of them. The list applies only until
 	// this node has joined a cluster; after that, the log defines the voters.
 	Voters []Voter
-	// InitialVoters are the voters of a new cluster; Voters. If they are set, an empty node asks Voters for an existing cluster
-	// too, but does not wait for them.
+	// InitialVoters are the voters that bootstrap a new cluster. The default is Voters. If InitialVoters is set, a node with an empty
+	// store also asks Voters whether a cluster exists already, but does not wait for their responses.
 	InitialVoters []Voter
-	// NeverFounds makes an empty node wait until it can join a cluster.
+	// NeverFounds keeps a node with an empty store from creating a new cluster. The node waits until it can join an existing one.
 	NeverFounds bool
 	// Resolve returns at least one address for Network.Dial: the given one, or name/IP:port for each of several machines that
 	// share its host name. It may be nil.
@@ -101,8 +103,9 @@ type Options struct {
 	// NoSync is for test brokers: the log and Raft's state are written without syncing, so a power cut may damage them.
 	NoSync bool
 
-	// Progress returns the observations of this node's disks and process. It must not block. If it is nil, the node does not ping
-	// the voters, never steps down, and makes no checkups; see voters.go.
+	// Progress reports whether this node's disks and process make progress. It must not block. If it is nil, the node takes no part in the
+	// detection of half-broken voters: it does not ping or check the voters, and never steps down as the leader for lack of progress; see
+	// voters.go.
 	Progress func() metadata.Progress
 
 	// StartProblems returns [metadata.NodeKeys.StartProblems]. It may be nil.

@@ -39,7 +39,9 @@ func (p *planner) noteLikelyMistakes() {
 		if isOfOneTopic && !topics[a.ResourceName] && !p.state.TopicNames[a.ResourceName] {
 			notes = append(notes, fmt.Sprintf("%s: an ACL is for topic %s, which is neither declared nor in the cluster", a.At, a.ResourceName))
 		}
-		// Files without passwords may be for a cluster without SCRAM. A name with = is the subject of a certificate.
+		// A user that is neither declared nor known to SCRAM may be a typing error. But other kinds of login have users too, so there is
+		// no note in two cases. If the files declare no passwords, the cluster may not use SCRAM at all. And a name that contains = is the
+		// subject of a certificate.
 		name, isUser := strings.CutPrefix(a.Principal, "User:")
 		isScramName := isUser && len(p.declared.Credentials) > 0 && !strings.Contains(name, "=")
 		if _, isDeclared := p.declared.Users[name]; isScramName && !isDeclared && !users[name] {

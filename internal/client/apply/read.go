@@ -24,7 +24,8 @@ import (
 
 const (
 	maxFileBytes = 16 << 20
-	// maxNodes bounds the size of a file after its aliases are expanded; see spend.
+	// maxNodes limits the number of YAML nodes in a file after its aliases are expanded. Without a limit, a small file with nested aliases
+	// could expand to a huge one.
 	maxNodes = 4_000_000
 	// maxACLs bounds the ACLs after each entry's operations, hosts and resources are multiplied.
 	maxACLs = 1_000_000
@@ -41,9 +42,12 @@ type Sources struct {
 	Paths  []string
 	Stdin  io.Reader
 	Getenv func(string) string
-	// AreTrusted lets the files name any other file. Without it they can name only files in the directories of Paths, and
-	// passwords in the directory of secrets. It is for the files of a start, so it also makes a Deny for a misspelled group or
-	// account a warning: a broker that has started with them must start after an upgrade.
+	// AreTrusted is set for the files that a broker applies when it starts (barnabas.apply.files). It has two effects:
+	//
+	//   - The files may refer to any other file. Untrusted files may refer only to files in the directories of Paths, and to passwords in
+	//     the directory of secrets.
+	//   - A Deny for a misspelled group or account is a warning and not an error, because a broker that has started with these files must
+	//     still start after an upgrade.
 	AreTrusted bool
 }
 
@@ -63,7 +67,8 @@ func Read(s Sources) (*Declaration, error) {
 			if len(data) > maxFileBytes {
 				err = errors.New("it has more than 16 MiB")
 			}
-			// A program that fails leaves its pipe empty, and a prune would delete all that it was to declare.
+			// If the program that writes to the pipe fails, the input is empty. Accepting that as an empty declaration would make a prune
+			// delete everything that the program should have declared.
 			if err == nil && len(bytes.TrimSpace(data)) == 0 {
 				err = errors.New("it is empty; {} declares nothing")
 			}
@@ -92,7 +97,7 @@ type reader struct {
 	seen           map[any]Position // where each entry was declared first
 	secretsDir     string           // "" for the default
 	strimziCluster Value            // the first label strimzi.io/cluster
-	aclCount       int              // with those that are declared again
+	aclCount       int              // the ACLs read so far, including duplicates
 	schemaBytes    int              // read from files
 	isStart        bool             // see Sources.AreTrusted
 }
@@ -249,7 +254,8 @@ func (r *reader) withoutUnits(values Values) Values {
 	return values
 }
 
-// isOperational reports whether brokers or the commands that move replicas keep a setting. Files never have such a setting.
+// isOperational reports whether a setting is managed by the brokers, or by the commands that move replicas, as replication throttles are.
+// Files may not declare such a setting, and it is left out when the state of the cluster is read.
 func isOperational(key string) bool {
 	return key == metadata.DrainedBrokersKey || metadata.IsNodeState(key) || strings.Contains(key, ".replication.throttled.")
 }

@@ -29,7 +29,8 @@ func (c *Cluster) cordonedBrokers(ctx context.Context, brokers []Broker) (ids []
 	return ids
 }
 
-// isCordoned reports whether all data directories of a broker that are online are cordoned.
+// isCordoned reports whether every online data directory of a broker is cordoned, which means that it accepts no new replicas. It returns
+// false if the broker does not respond.
 func (c *Cluster) isCordoned(ctx context.Context, address string) bool {
 	broker, err := c.At(address)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// RemoteSummaries returns what the object store has of tiered topics, by name. Apache Kafka gives none.
+// RemoteSummaries returns a summary of each tiered topic's data in the object store, by topic name. A broker of Apache Kafka does not
+// support the call; the map is then empty, and there is no error.
 func RemoteSummaries(ctx context.Context, broker kmsg.Requestor, topics []string) (map[string]*metadata.RemoteSummary, error) {
 	all := map[string]*metadata.RemoteSummary{}
 	for names := range slices.Chunk(topics, adminapi.MaxTopics) {
@@ -54,7 +55,8 @@ func (a *Admin) RemoteStatus(ctx context.Context) (adminapi.RemoteStoreStatus, e
 	return status, wrapCallError(err, "cannot read the state of the object store")
 }
 
-// RemoteLosses returns the ranges of offsets before which consumers stop, in the order of topics and partitions. It is never nil.
+// RemoteLosses returns the offset ranges that the object store has lost, sorted by topic and partition. Consumers stop when they reach
+// such a range. The slice is never nil.
 func (a *Admin) RemoteLosses(ctx context.Context) ([]adminapi.RemoteLoss, error) {
 	losses, err := adminapi.RemoteLosses.All(ctx, a.target, adminapi.None{})
 	return append([]adminapi.RemoteLoss{}, losses...), wrapCallError(err, "cannot list the lost records")

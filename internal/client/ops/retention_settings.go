@@ -49,7 +49,8 @@ func (e ConfigEdit) topicKey(c ConfigChange) string {
 	return ""
 }
 
-// canLoseRecords reports whether there is any topic that would lose records by the edit.
+// canLoseRecords reports whether the edit could make a topic delete records that it keeps now. It looks only at the edit, and assumes the
+// worst case: a topic that keeps everything.
 func (e ConfigEdit) canLoseRecords() bool {
 	return slices.ContainsFunc(e.Changes, func(c ConfigChange) bool {
 		key, keepsAll := e.topicKey(c), "-1"
@@ -60,8 +61,9 @@ func (e ConfigEdit) canLoseRecords() bool {
 	})
 }
 
-// valueAfter returns the effective value of a topic's setting at a broker after the edits, which all concern that topic
-// and that broker, and its level. That is unknown if the edits remove all values that the broker has listed.
+// valueAfter predicts the effective value of a topic's setting after the edits, and the source of that value, such as the topic or the
+// broker's default. present is the setting as one broker describes it now. All edits must apply to that topic and that broker. If the
+// edits remove every value that the broker has listed, the source is ConfigSourceUnknown.
 func valueAfter(present *kmsg.DescribeConfigsResponseResourceConfig, edits []ConfigEdit) (string, kmsg.ConfigSource) {
 	levels := map[kmsg.ConfigSource]string{}
 	for _, s := range slices.Backward(present.ConfigSynonyms) { // within a level, the first one counts
@@ -74,7 +76,9 @@ func valueAfter(present *kmsg.DescribeConfigsResponseResourceConfig, edits []Con
 				continue
 			}
 			list, isSet := levels[e.source()]
-			if !isSet { // brokers begin either with the inherited policy or with the built-in one
+			// If a list that is not set at this level is appended to or subtracted from, a broker starts either from the inherited cleanup
+			// policy or from the built-in one, delete. Assume both.
+			if !isSet {
 				list = orEmpty(present.Value) + ",delete"
 			}
 			switch c.Op {
@@ -108,9 +112,11 @@ func inMilliseconds(key, value string) string {
 	return strconv.FormatInt(max(-1, n*unit.Milliseconds()), 10)
 }
 
-// mergeRetentionChanges makes one change of those that the brokers see in a topic. Where they differ, it assumes that
-// the longest retention has applied so far, and that the shortest one will. If a broker has not responded, its
-// file may have no limit at all, which the others follow.
+// mergeRetentionChanges combines the changes of one topic's retention, as each broker would see them, into the worst case. If the brokers
+// differ, it assumes that the longest retention has applied so far, and that the shortest will apply afterwards.
+//
+// lacksBroker is true if a broker has not responded. That broker's file may set no limit at all, and the other brokers would then keep
+// everything too (see package drift). So if the edit overrides a limit from the files, the retention so far counts as unlimited.
 func mergeRetentionChanges(seen []retentionChange, lacksBroker bool) retentionChange {
 	merged := retentionChange{before: map[string]string{}, after: map[string]string{}}
 	for _, key := range retentionKeys {
@@ -274,7 +280,7 @@ func describeAt(ctx context.Context, client Client, broker int32, kind kmsg.Conf
 	return resp.(*kmsg.DescribeConfigsResponse).Resources, nil
 }
 
-// FindRetentionLoss is the function of that name, for the listeners that the Admin uses.
+// FindRetentionLoss calls the package-level [FindRetentionLoss] with the Admin's client and the current time.
 func (a *Admin) FindRetentionLoss(ctx context.Context, edits []ConfigEdit) (RetentionLoss, error) {
 	return FindRetentionLoss(ctx, a.cluster.client, edits, time.Now())
 }

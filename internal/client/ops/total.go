@@ -1,7 +1,7 @@
 package ops
 
-// Total is the sum or the maximum of figures, of which some may be missing. A missing figure is negative. The zero value has no
-// figures, and is not known.
+// Total is the sum or the maximum of several numbers, some of which may be unknown, for example because a broker did not respond. The
+// caller passes a negative number for an unknown one. The zero value contains no numbers, and its total is unknown.
 type Total struct {
 	value                int64
 	hasKnown, hasMissing bool
@@ -21,7 +21,8 @@ func (t *Total) take(n, result int64) {
 	t.value, t.hasKnown = result, true
 }
 
-// Value returns the total of the known figures. It returns -1 in the place of a zero that may be wrong.
+// Value returns the total of the known numbers, or -1 if no number is known. It also returns -1 if the total is 0 and some numbers are
+// unknown, because that 0 may be wrong.
 func (t Total) Value() int64 {
 	if !t.hasKnown || (t.hasMissing && t.value == 0) {
 		return -1

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// One TCP connection does not fill a long link. Apache Kafka's send buffer allows it 200 KB for each round trip, and
-// each lost packet halves its rate. So the partitions of one broker of the source are spread over several connections
-// while that pays.
+// One TCP connection cannot use the full bandwidth of a link with a long round trip. Apache Kafka's send buffer limits it to 200 KB for
+// each round trip, and each lost packet halves its rate. So the mirror spreads the partitions of one source broker over more connections,
+// as long as that raises the total rate.
 
 const (
 	maxConnections = 32 // to one broker of the source
@@ -27,7 +27,7 @@ type meter struct {
 	backlogAtNs atomic.Int64 // Unix time of the last response that left records behind
 }
 
-// sample is what the connections to one broker have done for a time.
+// sample is a measurement of all connections to one source broker during one interval.
 type sample struct {
 	duration   time.Duration
 	rate       float64 // bytes a second
@@ -45,8 +45,9 @@ func (m *meter) takeSample(since, now time.Time) sample {
 
 // connectionCount chooses the number of connections to one broker: 1, 4, 16 or 32. The zero value has one.
 //
-// It only tries. A step up that does not raise the rate is the last one, and is not taken back while records wait: idle
-// connections cost little, and each change costs new fetch sessions.
+// It finds the number by trial: while records wait at the source, it goes one step up and measures the rate again. If a step does not
+// raise the rate enough, it goes no further. It does not undo that step while records wait, because idle connections cost little, and each
+// change needs new fetch sessions.
 type connectionCount struct {
 	steps      int
 	rateBefore float64 // before the last step up
@@ -125,8 +126,9 @@ func (s *fetchSize) observe(a response, connections int) {
 		s.budget = max(minResponseBytes, int(min(carried, float64(most))))
 	}
 	s.next = s.budget
-	// A source fills the response with a part of the next batch, which is sent again. If that would waste much, the fetch
-	// asks for less than one batch. It then gets exactly one.
+	// If the next batch does not fit, the source fills the rest of the response with a part of that batch, and the next fetch transfers
+	// the batch again. With large batches that wastes much of the link. So the fetch then asks for less than one batch, and gets exactly
+	// one, because a broker always returns the first batch whole.
 	if a.isFull && a.largestBatch > s.budget/8 {
 		s.next = a.largestBatch / 8
 	}

@@ -19,7 +19,8 @@ const objectsPerTurn = 8
 // UploadOnce makes one pass over the tiered partitions that this broker leads: retention and new remote segments.
 // It reports whether more is due at once.
 func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
-	// A broker that leads nothing lets its image settle too, so that it need not wait after an election.
+	// settledEnds needs an image that this broker saw at least VerifyDelay ago. It is called even if the broker leads no partition,
+	// because otherwise that delay would only begin when the broker becomes a leader.
 	settled := m.settledEnds(&m.settling)
 	led := m.ledPartitions(tieredTopics)
 	if len(led) == 0 {
@@ -37,8 +38,8 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 	return more, cmp.Or(err, expireErr)
 }
 
-// maxUploadTime is how long one pass begins new turns. Retention and the report of a failure
-// wait for the pass, which a backlog or uploads that hang would stretch to hours.
+// maxUploadTime is the time after which a pass starts no more uploads for further partitions. Retention runs, and a failure is reported,
+// only once for each pass. Without this limit, a backlog or hanging uploads could delay both for hours.
 const maxUploadTime = 2 * time.Minute
 
 // uploadRoundRobin gives each partition a turn. If the time runs out, the next call goes on with those that have had none.
@@ -70,8 +71,8 @@ func (m *Manager) uploadRoundRobin(ctx context.Context, led []ledPartition, sett
 	return hasMore.Load() || len(waiting) < len(led), err
 }
 
-// uploadDue uploads the records that are due. As a rule a remote segment ends with its local one, so retention is as
-// exact as on a disk.
+// uploadDue uploads the records of a partition that should be in the object store by now; see dueOffset. Normally a remote segment ends
+// where the local segment ends, so that retention deletes records in steps of the same size as on a disk.
 //
 // Each segment is committed before the next one begins. A crash between the upload and the commit leaves an object that
 // nothing reaches, and the next leader uploads the same offsets under another name.
@@ -116,7 +117,8 @@ func (m *Manager) uploadDue(ctx context.Context, p ledPartition) (more bool, err
 			p.smallUploads++
 		}
 		r := metadata.RemoteLogRecord{Objects: u.written, Epochs: u.epochs, CompleteMs: p.timer.completeMs(o.EndOffset)}
-		// The segment has all that was committed when its upload began, which is a later time than the timer knows.
+		// CompleteMs is a time at which all committed records were below the end of the remote log. If the segment reaches the high
+		// watermark from the start of the upload, that start is such a time, and it is later than the timer's last tick.
 		if o.EndOffset >= highWatermark {
 			r.CompleteMs = began.UnixMilli()
 		}
@@ -140,10 +142,11 @@ func hasManySmallSegments(l *metadata.RemoteLog) bool {
 	return size/maxSegmentsAtTop < maxObjectSize/4
 }
 
-// dueOffset returns the offset below which records should be in the store: those of closed segments, those that wait
-// to leave the disk, and those that the timer has seen.
-// It is never above the last stable offset. With a copy lag the timer is off, and a closed segment is due when it
-// exceeds the lag.
+// dueOffset returns the offset below which records should be in the object store. A record is due if its segment is closed, if local
+// retention wants to delete it, or if it was already stable at the last tick of the upload timer. The result is never above the last
+// stable offset.
+//
+// If the topic sets remote.copy.lag.*, the timer is not used, and a closed segment is due only when it exceeds that lag.
 func (m *Manager) dueOffset(p ledPartition) (int64, error) {
 	cfg, lastStable := p.log.Config(), p.log.LastStableOffset()
 	if cfg.RemoteCopyDisabled {

@@ -15,8 +15,12 @@ import (
 // lowerTries is how often an undelete asks the coordinators. They may be loading, or still be moving the offsets of the deleted topic.
 const lowerTries = 3
 
-// lowerAllGroups has all coordinators lower their groups. It first checks that the controller would agree and that all of them respond,
-// because a lowered group repeats work if the lost records come back after all.
+// lowerAllGroups asks all coordinators to move committed offsets that lie beyond the end of a restored log back to that end. Otherwise the
+// groups would skip the new records that get these offsets.
+//
+// If the undelete failed afterwards, and a later one recovered more records, the groups would process those records twice. So
+// lowerAllGroups first checks that the controller would accept the command, and sends an empty request to see that all coordinators
+// respond.
 func (s *Service) lowerAllGroups(ctx context.Context, command metadata.UndeleteTopic, ends adminapi.LogEnds) error {
 	command.ValidateOnly = true
 	if err := s.Store.UndeleteTopic(ctx, command); err != nil {
@@ -42,7 +46,8 @@ func (s *Service) askCoordinators(ctx context.Context, question adminapi.KeptEnd
 	}
 }
 
-// findUncovered says why the groups of a partition of the internal topics have not been lowered by its leader, or returns "".
+// findUncovered checks that the leader of every partition of __consumer_offsets and __share_group_state has reported that it has lowered
+// the groups of that partition. It returns the reason for the first partition without such a report, or "" if there is none.
 func findUncovered(image *metadata.Image, reports map[int32]adminapi.Coverage) string {
 	for _, t := range []*metadata.Topic{image.Topic(metadata.OffsetsTopic), image.Topic(metadata.ShareStateTopic)} {
 		if t == nil {
@@ -62,7 +67,8 @@ func findUncovered(image *metadata.Image, reports map[int32]adminapi.Coverage) s
 	return ""
 }
 
-// lowerGroups fails while this broker has not applied the deletion, because it would still take commits.
+// lowerGroups lowers the offsets of the groups that this broker coordinates. It fails if this broker's metadata does not show the deletion
+// of the topic yet, because the broker would still accept commits that raise the offsets again.
 func (s *Service) lowerGroups(ctx context.Context, _ adminapi.Filter, in adminapi.KeptEnds) (adminapi.Coverage, error) {
 	isCurrent := func(id protocol.UUID) bool {
 		d := s.Positions.Image().DeletedTopic(id)

@@ -35,7 +35,8 @@ func (s *Schema) DecodeAs(style Style, data []byte, maxBytes int) ([]byte, error
 	return d.out.Bytes(), nil
 }
 
-// BinaryFields calls each for the values in data that Readable shows as strings although they are no text.
+// BinaryFields decodes data, and calls the function each for every value that is not text although the style Readable shows it as a
+// string. These are binary values, and strings with invalid UTF-8 or a replacement character.
 func (s *Schema) BinaryFields(data []byte, each func([]byte)) error {
 	d := decoder{style: Readable, rest: data, maxBytes: document.MaxDataBytes, onBinary: each}
 	return d.value(s.root, 0)
@@ -46,7 +47,7 @@ func (s *Schema) BinaryFields(data []byte, each func([]byte)) error {
 type decoder struct {
 	style    Style
 	rest     []byte
-	err      error // set by the methods long and take, which then return zero values
+	err      error // set if a read finds the data truncated; that read and all later ones return zero values
 	out      bytes.Buffer
 	maxBytes int
 	values   int

@@ -14,14 +14,15 @@ type Numbered interface {
 	Number(symbol string) (int64, bool)
 }
 
-// Meaning says what the JSON of a value stands for. It is also the Type of a value without members.
+// Meaning is the logical type of a value, which its JSON does not show. For example, a JSON string can be plain text, a UUID or a
+// timestamp. Meaning also implements [Type], for values that have no members.
 type Meaning uint8
 
-// The meanings from Timestamp on are those of times and durations.
+// The order matters: Timestamp and all constants after it are times or durations.
 const (
 	Plain  Meaning = iota
 	Union          // an object whose only field names the branch
-	Any            // an object whose field @type names the member that is its type
+	Any            // Protobuf's Any: an object whose field @type names its type; pass that name to Type.Member
 	Base64         // bytes
 	UUID
 	Enum // the name of a symbol; see [Numbered]

@@ -44,7 +44,9 @@ func (t messageType) Meaning() document.Meaning {
 
 // Member implements [document.Type].
 func (t messageType) Member(name string) (document.Type, string) {
-	if t.Meaning() != document.Plain && name == "value" { // an Any has such a type in this field
+	// If an Any contains a well-known type such as Timestamp, its JSON puts the content into a field named "value". That field has the
+	// well-known type itself.
+	if t.Meaning() != document.Plain && name == "value" {
 		return t, name
 	}
 	if t.Meaning() == document.Any {

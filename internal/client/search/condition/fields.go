@@ -7,7 +7,7 @@ import (
 	"github.com/expr-lang/expr/ast"
 )
 
-// maxFields is the number of different fields of a condition for which Fields has a bit.
+// maxFields is how many different fields of a condition [Fields] can track, with one bit each. Further fields are not tracked.
 const maxFields = 64
 
 // Fields says which fields of a condition were looked up in some records, and which were found.
@@ -19,7 +19,8 @@ func (f *Fields) Add(more Fields) {
 	f.Found |= more.Found
 }
 
-// Missing returns the fields that were never found, without their members. A nil Condition has none.
+// Missing returns the names of the fields that the condition looked up but found in no record. If value.a is missing, value.a.b is not
+// listed as well. For a nil Condition, Missing returns nil.
 func (c *Condition) Missing(f Fields) (names []string) {
 	if c == nil {
 		return nil
@@ -47,7 +48,9 @@ func (c *Condition) compileMember(n *ast.MemberNode) (term, error) {
 	if _, isNamed := n.Property.(*ast.StringNode); isNamed && err == nil && len(c.fields) < maxFields {
 		name := n.String()
 		i := slices.Index(c.fields, name)
-		if i < 0 || name[0] == '.' || name[0] == '#' { // the elements may be those of another list
+		// A name that begins with . or # refers to an element of a list. The same name elsewhere in the condition may refer to another
+		// list, so each occurrence gets its own bit.
+		if i < 0 || name[0] == '.' || name[0] == '#' {
 			i, c.fields = len(c.fields), append(c.fields, name)
 		}
 		bit = 1 << i

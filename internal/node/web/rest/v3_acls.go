@@ -37,8 +37,9 @@ func (a aclV3) parse() (b acl.Binding, err error) {
 		check("permission", a.Permission, b.Permission == acl.UnknownPermission))
 }
 
-// aclFilter returns the filter in the query. A missing name, principal or host matches all. A missing enumeration has the value
-// given, and is rejected if that is empty.
+// aclFilter builds an ACL filter from the query parameters. If resource_name, principal or host is absent, it matches everything. If
+// resource_type, pattern_type, operation or permission is absent, the argument missing is used as its value. If missing is empty, these
+// four parameters are required.
 func (c *apiRequest) aclFilter(missing string) (acl.Filter, error) {
 	get := func(name string) string { return cmp.Or(c.query.Get(name), missing) }
 	optional := func(name string) *string {
@@ -116,7 +117,8 @@ func (c *apiRequest) createACLsV3(req aclListV3) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := b.Validate(); err != nil { // the broker would create the others
+		// Validate all ACLs before any is sent. The broker would reject only the invalid ACL, and create the others.
+		if err := b.Validate(); err != nil {
 			return nil, errorf(http.StatusBadRequest, "The ACL is not valid: %.500v", err)
 		}
 		bindings = append(bindings, b)
