@@ -1,6 +1,7 @@
 //go:build peers && unix
 
-// Package testbroker measures package brokertest beside franz-go's kfake, in one process. tests/README.md has the command.
+// Package testbroker measures package brokertest beside franz-go's kfake, in one process.
+// tests/bench/README.md has the command.
 package testbroker
 
 import (
