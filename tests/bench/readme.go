@@ -11,27 +11,28 @@ import (
 const readmeScenarios = "start,idle,produce-16k,e2e,loaded,crash,steady-25-20ms,bill"
 
 var (
-	endToEndRow = row{"producer to consumer at 1000 records a second, p99", endToEndFigure + ": p99", "ms", lower}
-	farRow      = steadyRows(betweenCities, 25)[0]
+	endToEndRow = row{"p99 end-to-end latency (1000 records/s)", endToEndFigure + ": p99", "ms", lower}
+	farRow      = row{"median end-to-end latency with a 20 ms round trip between brokers (25 records/s)",
+		steadyName(betweenCities, 25) + ": p50", "ms", lower}
 )
 
 func (r results) readmeRows() []row {
 	return []row{
 		{label: "One broker"},
-		{"start to the first acknowledged record", startFigure, "ms", lower},
-		{"memory when idle", "idle RSS", "MB", lower},
-		{"highest memory under load", "peak RSS", "MB", lower},
-		{"highest rate of 16 KB produce requests", produce16KFigure + ": rate", "MB/s", higher},
+		{"startup time, until the first acknowledged write", startFigure, "ms", lower},
+		{"idle memory (RSS)", "idle RSS", "MB", lower},
+		{"peak memory under load (RSS)", "peak RSS", "MB", lower},
+		{"produce throughput (16 KB requests)", produce16KFigure + ": rate", "MB/s", higher},
 		endToEndRow,
 		{label: "Three brokers, `acks=all`"},
-		{"traffic between zones for a JSON record that two groups read", fastBill.name + ": all, with packet headers", "bytes", lower},
-		{fmt.Sprint("CPU time for such a record, at ", r.EqualRate, " a second"), fastBill.name + ": CPU time", "µs", lower},
-		{"`kill -9` of a broker, until all partitions take writes", "crash", "s", lower},
+		{"cross-zone traffic per JSON record (two consumer groups)", fastBill.name + ": all, with packet headers", "bytes", lower},
+		{fmt.Sprintf("CPU time per record with that load (%d records/s)", r.EqualRate), fastBill.name + ": CPU time", "µs", lower},
+		{"failover time after `kill -9` of a broker", "crash", "s", lower},
 		farRow,
 	}
 }
 
-// readmeSection returns the table of README.md. Its last row is the one of the run that favors Apache Kafka most.
+// readmeSection returns the table of README.md, and a line that names its run. The last row is the result that favors Apache Kafka most.
 func (r results) readmeSection() (string, error) {
 	var b strings.Builder
 	rounds := fmt.Sprintf("median (range) of %d rounds", r.Rounds)
@@ -39,7 +40,7 @@ func (r results) readmeSection() (string, error) {
 		rounds = "one round"
 	}
 	fmt.Fprintf(&b, "| %s, on %d cores shared with the clients | Barnabas | Apache Kafka %s |\n|---|--:|--:|\n", rounds, r.Cores, r.Apache)
-	for _, row := range slices.Concat(r.readmeRows(), []row{{label: "The worst row for Barnabas"}, r.weakestRow()}) {
+	for _, row := range slices.Concat(r.readmeRows(), []row{{label: "The worst result for Barnabas"}, r.weakestRow()}) {
 		switch {
 		case row.figure == "":
 			fmt.Fprintf(&b, "| **%s** | | |\n", row.label)
@@ -51,6 +52,7 @@ func (r results) readmeSection() (string, error) {
 			fmt.Fprintf(&b, "| %s, %s | %s | %s |\n", row.label, row.unit, c.ours.cell(), c.apache.cell())
 		}
 	}
+	fmt.Fprintf(&b, "\nAll rows are from one run on %s, with Barnabas at commit %s.\n", r.Date, r.Commit)
 	return b.String(), nil
 }
 

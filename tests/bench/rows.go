@@ -161,11 +161,11 @@ func (r results) syntheticRows() []row {
 		{"fetch, 1 MB requests", fetch1MFigure + ": rate", "MB/s", higher},
 
 		{label: "Latency at the same rate"},
-		{"producer to consumer, 1000 records a second: p50", endToEndFigure + ": p50", "ms", lower},
-		{"producer to consumer, 1000 records a second: p99", endToEndFigure + ": p99", "ms", lower},
-		{"producer to consumer, 1000 records a second: p99.9", endToEndFigure + ": p99.9", "ms", lower},
-		{"producer to 50 consumers, 200 records a second: p50", fanOutFigure + ": p50", "ms", lower},
-		{"producer to 50 consumers, 200 records a second: p99", fanOutFigure + ": p99", "ms", lower},
+		{"end-to-end p50 (1000 records/s)", endToEndFigure + ": p50", "ms", lower},
+		{"end-to-end p99 (1000 records/s)", endToEndFigure + ": p99", "ms", lower},
+		{"end-to-end p99.9 (1000 records/s)", endToEndFigure + ": p99.9", "ms", lower},
+		{"end-to-end p50 (200 records/s, 50 consumers)", fanOutFigure + ": p50", "ms", lower},
+		{"end-to-end p99 (200 records/s, 50 consumers)", fanOutFigure + ": p99", "ms", lower},
 		{paced + ": p50", equalRateFigure(r.EqualRate) + ": p50", "ms", lower},
 		{paced + ": p99", equalRateFigure(r.EqualRate) + ": p99", "ms", lower},
 
