@@ -134,7 +134,7 @@ func (s *recordSearch) searchBatch(o *openSegment, scan *batchScanner) error {
 		s.NextRecord = NextRecord{Offset: max(s.Offset, b.BaseOffset), TimestampMs: first, IsFound: true}
 		return nil
 	}
-	return s.log.walkBatch(o, scan.header, "", func(r *protocol.Record) error {
+	return s.log.walkBatch(o, scan.header, s.log.Codecs(""), func(r *protocol.Record) error {
 		if r.Offset < s.Offset {
 			return nil
 		}

@@ -3,10 +3,10 @@ package log
 import "github.com/barnabas-broker/barnabas/protocol"
 
 // OffsetForClient is [Log.OffsetForTimestamp] for all offsets from [Log.LogStartOffset] on. The error may be a [PendingError]. The
-// argument reader names the principal.
-func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (TimestampOffset, error) {
+// argument codecs names the principal, and bounds the memory of the batches that the search reads; see [Log.Codecs].
+func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, codecs protocol.CodecUser) (TimestampOffset, error) {
 	// The log comes first: records that leave it during the search are then below localStart.
-	local, err := l.offsetForTimestamp(timestamp, upTo, reader)
+	local, err := l.offsetForTimestamp(timestamp, upTo, codecs)
 	localStart := l.LocalStartOffset()
 	store, remote := l.remotePart()
 	if err != nil || (remote.End == 0 && !l.Config().RemoteStorage) {
@@ -36,7 +36,7 @@ func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (Timest
 		return local, nil
 	}
 	var found TimestampOffset
-	s := remoteSearch{log: l, store: store, start: earliest, end: localStart, reader: reader}
+	s := remoteSearch{log: l, store: store, start: earliest, end: localStart, codecs: codecs}
 	if timestamp == TimestampMax {
 		found, err = s.recordWithMaxTimestamp(max(local.Timestamp, 0))
 	} else {
@@ -56,16 +56,16 @@ type remoteSearch struct {
 	log        *Log
 	store      Remote
 	start, end int64
-	reader     string
+	codecs     protocol.CodecUser
 }
 
 func (s remoteSearch) firstRecordFrom(timestamp int64) (TimestampOffset, error) {
 	for from := s.start; from < s.end; {
-		block, err := s.store.Block(s.log, from, timestamp, s.reader)
+		block, err := s.store.Block(s.log, from, timestamp, s.codecs.Principal)
 		if block == nil {
 			return noTimestampOffset, err
 		}
-		found, err := s.log.searchBlock(block, timestamp, from, s.reader)
+		found, err := s.log.searchBlock(block, timestamp, from, s.codecs)
 		if err != nil || (found.Offset >= 0 && found.Offset < s.end) {
 			return found, err
 		}
@@ -81,18 +81,18 @@ func (s remoteSearch) recordWithMaxTimestamp(least int64) (TimestampOffset, erro
 		return found, err
 	}
 	// That record is deleted. Of the blocks that remain, only the first can have deleted records.
-	block, err := s.store.Block(s.log, s.start, least, s.reader)
+	block, err := s.store.Block(s.log, s.start, least, s.codecs.Principal)
 	if block == nil {
 		return noTimestampOffset, err
 	}
-	if largest, err = s.log.maxTimestampFrom(block, s.start, s.reader); err != nil {
+	if largest, err = s.log.maxTimestampFrom(block, s.start, s.codecs); err != nil {
 		return noTimestampOffset, err
 	}
 	return s.firstRecordFrom(max(least, largest))
 }
 
 // maxTimestampFrom returns the largest timestamp of the remote segments from an offset in block on. It releases the block.
-func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64, reader string) (largest int64, err error) {
+func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64, codecs protocol.CodecUser) (largest int64, err error) {
 	o, largest := l.openBlock(block), block.LaterTimestamp
 	defer o.file.release()
 	for h := (batchHeader{}); err == nil && h.end() < int64(len(block.Batches)); {
@@ -101,7 +101,7 @@ func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64, reader string) (l
 		case h.baseOffset >= from:
 			largest = max(largest, h.maxTime)
 		default:
-			err = l.walkBatch(o, h, reader, func(r *protocol.Record) error {
+			err = l.walkBatch(o, h, codecs, func(r *protocol.Record) error {
 				if r.Offset >= from {
 					largest = max(largest, r.Timestamp)
 				}
@@ -113,13 +113,13 @@ func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64, reader string) (l
 }
 
 // searchBlock is searchSegment for a block, which it releases.
-func (l *Log) searchBlock(block *RemoteBlock, timestamp, from int64, reader string) (found TimestampOffset, err error) {
+func (l *Log) searchBlock(block *RemoteBlock, timestamp, from int64, codecs protocol.CodecUser) (found TimestampOffset, err error) {
 	o := l.openBlock(block)
 	defer o.file.release()
 	found = noTimestampOffset
 	for h := (batchHeader{}); err == nil && found.Offset < 0 && h.end() < int64(len(block.Batches)); {
 		if h, err = block.header(h.end()); err == nil && h.maxTime >= timestamp && h.lastOffset >= from {
-			found, err = l.searchBatch(o, h, timestamp, from, reader)
+			found, err = l.searchBatch(o, h, timestamp, from, codecs)
 		}
 	}
 	return found, err

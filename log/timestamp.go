@@ -12,11 +12,11 @@ import (
 // OffsetForTimestamp finds the first record whose timestamp is at or after timestamp and whose offset is below the limit
 // that upTo selects. It also handles the special values such as TimestampLatest. If there is no match, Offset is -1.
 func (l *Log) OffsetForTimestamp(timestamp int64, upTo UpTo) (TimestampOffset, error) {
-	return l.offsetForTimestamp(timestamp, upTo, "")
+	return l.offsetForTimestamp(timestamp, upTo, l.Codecs(""))
 }
 
-// offsetForTimestamp searches for a principal, which reader names.
-func (l *Log) offsetForTimestamp(timestamp int64, upTo UpTo, reader string) (TimestampOffset, error) {
+// offsetForTimestamp is OffsetForTimestamp for a client, whose batches are read and decompressed within the bound of codecs.
+func (l *Log) offsetForTimestamp(timestamp int64, upTo UpTo, codecs protocol.CodecUser) (TimestampOffset, error) {
 	none := TimestampOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 	if err := l.Err(); err != nil {
 		return none, err
@@ -40,11 +40,11 @@ func (l *Log) offsetForTimestamp(timestamp int64, upTo UpTo, reader string) (Tim
 		return none, nil
 	case TimestampMax:
 		found, err = l.retrySearch(func(segments segmentList) (TimestampOffset, error) {
-			return l.recordWithMaxTimestamp(segments, reader)
+			return l.recordWithMaxTimestamp(segments, codecs)
 		})
 	default:
 		found, err = l.retrySearch(func(segments segmentList) (TimestampOffset, error) {
-			return l.firstRecordFromTimestamp(segments, timestamp, reader)
+			return l.firstRecordFromTimestamp(segments, timestamp, codecs)
 		})
 	}
 	if err != nil {
@@ -70,7 +70,7 @@ func (l *Log) retrySearch(search func(segmentList) (TimestampOffset, error)) (Ti
 var noTimestampOffset = TimestampOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 
 // recordWithMaxTimestamp finds the first record with the largest timestamp of all.
-func (l *Log) recordWithMaxTimestamp(segments segmentList, reader string) (TimestampOffset, error) {
+func (l *Log) recordWithMaxTimestamp(segments segmentList, codecs protocol.CodecUser) (TimestampOffset, error) {
 	var in *segment
 	largest := int64(noTimestamp)
 	for _, s := range segments {
@@ -88,11 +88,11 @@ func (l *Log) recordWithMaxTimestamp(segments segmentList, reader string) (Times
 	if in == nil {
 		return noTimestampOffset, nil
 	}
-	return l.searchSegment(in, largest, 0, reader)
+	return l.searchSegment(in, largest, 0, codecs)
 }
 
 // firstRecordFromTimestamp finds the first record whose timestamp is not below timestamp.
-func (l *Log) firstRecordFromTimestamp(segments segmentList, timestamp int64, reader string) (TimestampOffset, error) {
+func (l *Log) firstRecordFromTimestamp(segments segmentList, timestamp int64, codecs protocol.CodecUser) (TimestampOffset, error) {
 	start := l.logStartOffset.Load()
 	for i, s := range segments {
 		if s.size.Load() == 0 || (i+1 < len(segments) && segments[i+1].baseOffset <= start) {
@@ -105,7 +105,7 @@ func (l *Log) firstRecordFromTimestamp(segments segmentList, timestamp int64, re
 		if t < timestamp {
 			continue
 		}
-		if found, err := l.searchSegment(s, timestamp, start, reader); found.Offset >= 0 || err != nil {
+		if found, err := l.searchSegment(s, timestamp, start, codecs); found.Offset >= 0 || err != nil {
 			return found, err
 		}
 	}
@@ -258,7 +258,7 @@ func (l *Log) lastModified(s *segment) (int64, error) {
 }
 
 // searchSegment finds the first record in the segment with an offset >= from and a timestamp >= timestamp.
-func (l *Log) searchSegment(s *segment, timestamp, from int64, reader string) (TimestampOffset, error) {
+func (l *Log) searchSegment(s *segment, timestamp, from int64, codecs protocol.CodecUser) (TimestampOffset, error) {
 	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return noTimestampOffset, err
@@ -293,7 +293,7 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64, reader string) (T
 		if h.maxTime < timestamp || h.lastOffset < from {
 			continue
 		}
-		if found, err := l.searchBatch(o, h, timestamp, from, reader); found.Offset >= 0 || err != nil {
+		if found, err := l.searchBatch(o, h, timestamp, from, codecs); found.Offset >= 0 || err != nil {
 			return found, err
 		}
 	}
@@ -302,9 +302,9 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64, reader string) (T
 var errFound = errors.New("found")
 
 // searchBatch is searchSegment within one batch.
-func (l *Log) searchBatch(o *openSegment, h batchHeader, timestamp, from int64, reader string) (TimestampOffset, error) {
+func (l *Log) searchBatch(o *openSegment, h batchHeader, timestamp, from int64, codecs protocol.CodecUser) (TimestampOffset, error) {
 	found := noTimestampOffset
-	err := l.walkBatch(o, h, reader, func(r *protocol.Record) error {
+	err := l.walkBatch(o, h, codecs, func(r *protocol.Record) error {
 		if r.Timestamp < timestamp || r.Offset < from {
 			return nil
 		}
@@ -315,9 +315,8 @@ func (l *Log) searchBatch(o *openSegment, h batchHeader, timestamp, from int64, 
 }
 
 // walkBatch calls visit for the records of a batch, until it returns errFound. They have only offsets and timestamps.
-func (l *Log) walkBatch(o *openSegment, h batchHeader, reader string, visit func(*protocol.Record) error) error {
+func (l *Log) walkBatch(o *openSegment, h batchHeader, codecs protocol.CodecUser, visit func(*protocol.Record) error) error {
 	// Any number of clients can search at the same time, and no pool of requests counts the batches that they read.
-	codecs := l.Codecs(reader)
 	release := codecs.Keep(int(h.size))
 	defer release()
 	b := make([]byte, h.size)

@@ -188,7 +188,7 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 		out.OldStyleOffsets, err = l.SegmentOffsetsBefore(asked.Timestamp, int(asked.MaxNumOffsets), upTo)
 		return err
 	}
-	found, err := l.OffsetForClient(asked.Timestamp, upTo, r.Session.Principal.Name)
+	found, err := l.OffsetForClient(asked.Timestamp, upTo, request.Codecs(r, l))
 	if err != nil {
 		return err
 	}

@@ -43,13 +43,9 @@ func TestRequestsShareOnePoolForCodecs(t *testing.T) {
 		waiting := fixture.Dial(t, b)
 		func() {
 			defer pool.Acquire(limit.Work{InputBytes: 1 << 40, Bytes: inspect.Broker(b).Memory.MaxOf(mempool.Codecs)}).Release()
-			if req == search {
-				waiting.Send(req)
-			} else { // the response to an earlier request is sent during the wait
-				earlier := &kmsg.ApiVersionsRequest{}
-				waiting.Conn.Write(append(waiting.Frame(earlier), waiting.Frame(req)...))
-				waiting.ResponseTo(earlier, waiting.CorrelationID-1)
-			}
+			earlier := &kmsg.ApiVersionsRequest{} // its response must be sent during the wait
+			waiting.Conn.Write(append(waiting.Frame(earlier), waiting.Frame(req)...))
+			waiting.ResponseTo(earlier, waiting.CorrelationID-1)
 			testkit.Eventually(t, kmsg.NameForKey(req.Key())+" to wait", func() bool { return pool.Waiting() == 1 })
 			w.ProduceBatch("logs", batchOf(100))
 		}()

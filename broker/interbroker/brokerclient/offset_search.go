@@ -67,7 +67,7 @@ func (o *OffsetSearcher) searchLog(p *replication.Partition, s OffsetSearch) {
 		s.Done(0, err)
 		return
 	}
-	found, err := l.OffsetForClient(s.Timestamp, log.UpToHighWatermark, "")
+	found, err := l.OffsetForClient(s.Timestamp, log.UpToHighWatermark, l.Codecs(""))
 	switch _, isPending := errors.AsType[*log.PendingError](err); {
 	case isPending:
 		go func() {

@@ -293,7 +293,7 @@ func TestSearchStopsAtAGapThatMayHaveItsRecord(t *testing.T) {
 	p.produceSegment()
 	first := p.now.UnixMilli()
 	p.produceSegment()
-	if found, err := p.log.OffsetForClient(first-1, log.UpToHighWatermark, ""); !errors.Is(err, protocol.ErrKafkaStorageError) {
+	if found, err := p.log.OffsetForClient(first-1, log.UpToHighWatermark, p.log.Codecs("")); !errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Errorf("%+v, %v", found, err)
 	}
 	if got := p.search(first + 1).Offset; got != 6 {

@@ -292,7 +292,7 @@ func (p *tieredPartition) readAll(maxBytes int) (all []byte, _ error) {
 
 func (p *tieredPartition) search(timestamp int64) log.TimestampOffset {
 	for {
-		if found, err := p.log.OffsetForClient(timestamp, log.UpToHighWatermark, "reader"); !log.AwaitPending(p.t.Context(), err) {
+		if found, err := p.log.OffsetForClient(timestamp, log.UpToHighWatermark, p.log.Codecs("reader")); !log.AwaitPending(p.t.Context(), err) {
 			p.must(err)
 			return found
 		}
