@@ -63,7 +63,7 @@ func (w *lagWalk) positionsWithReaders(yield func(Lag) bool) {
 }
 
 // describeGroupActivity serves [adminapi.DescribeGroupActivity].
-func (b *Broker) describeGroupActivity(_ context.Context, may adminapi.Filter, in adminapi.Group) (out adminapi.GroupActivity, _ error) {
+func (b *Broker) describeGroupActivity(ctx context.Context, may adminapi.Filter, in adminapi.Group) (out adminapi.GroupActivity, _ error) {
 	members, err := b.groups.Members(in.ID)
 	if err != nil {
 		return out, err
@@ -82,7 +82,7 @@ func (b *Broker) describeGroupActivity(_ context.Context, may adminapi.Filter, i
 			backlogs[o] = adminapi.Backlog{}
 		}
 	}
-	b.backlogs.Fill(new(backlog.Waits), backlogs)
+	adminapi.Wait(ctx, func() { b.backlogs.Fill(new(backlog.Waits), backlogs) })
 	for o, found := range backlogs {
 		p := adminapi.PartitionActivity{TopicPartition: o.TopicPartition}
 		if found.Fetches.IsSeen && !found.Fetches.IsHidden {

@@ -89,13 +89,8 @@ func methodPermissions() (permissions []request.Permission) {
 // handleAdmin serves API key 20000, v0: a method of package adminapi, whose table has the permissions that it needs.
 func (h *handlers) handleAdmin(r *network.Request) {
 	req, caller := r.Msg.(*protocol.AdminRequest), &methodCaller{h: h, r: r}
-	var resp *protocol.AdminResponse
-	var err error
-	// Many methods ask the store or other brokers, and each such call has its own timeout. A deadline for the whole method
-	// could stop a change between two of its steps.
-	r.Wait(network.ForService, network.OwnDeadline, func(ctx context.Context) {
-		resp, err = h.methods.Serve(context.WithValue(request.OnBehalfOf(ctx, r), requestKey{}, r), caller, req)
-	})
+	ctx := context.WithValue(request.OnBehalfOf(r.Context(), r), requestKey{}, r)
+	resp, err := h.methods.Serve(ctx, caller, req)
 	if caller.auditErr != nil {
 		r.HangUp(caller.auditErr)
 		return
@@ -130,6 +125,12 @@ func (c *methodCaller) MayQuietly(op acl.Operation, resource acl.Resource) bool 
 
 // IsConsole implements [adminapi.Caller].
 func (c *methodCaller) IsConsole() bool { return c.r.Session.IsRepresented() }
+
+// Wait implements [adminapi.Caller]. Each call of a method to the store or to another broker has its own timeout. A deadline for
+// the whole method could stop a change between two of its steps.
+func (c *methodCaller) Wait(wait func()) {
+	c.r.Wait(network.ForService, network.OwnDeadline, func(context.Context) { wait() })
+}
 
 // Audit implements [adminapi.Caller]. Of an error it records only the code, because the text may quote the request.
 func (c *methodCaller) Audit(changes []adminapi.Change, act func() error) error {

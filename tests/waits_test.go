@@ -19,6 +19,7 @@ func TestHandlersWaitOnlyByWaitAndPark(t *testing.T) {
 		"confirmPositions: f.r.Context":        "the proof outlasts the request, and fetch.park waits for it",
 		"HandleEndTxn: r.Context":              "the coordinator does not block",
 		"initTransactionalProducer: r.Context": "the coordinator does not block",
+		"handleAdmin: r.Context":               "the methods wait by methodCaller.Wait",
 		"incidentEntries: r.Context":           "the list is in memory",
 	}
 	handlers := []string{"broker", "broker/admin", "broker/fetch", "broker/group", "broker/produce", "broker/request", "broker/share", "broker/txn"}

@@ -57,6 +57,8 @@ type Request struct {
 
 	wait      waitState
 	workClock *time.Time // see StartWorkClock; nil while the request waits
+	claim     Claim      // is kept for the next use of the struct; see NewClaim
+	hasClaim  bool
 
 	intercept func() // see InterceptResponse
 
@@ -207,7 +209,7 @@ func (r *Request) reset() {
 	}
 	attachments := r.Attachments[:0]
 	clear(r.Attachments)
-	*r = Request{Encoded: encoded[:0], Scratch: scratch[:0], Attachments: attachments, Outcome: Outcome{Errors: r.Outcome.Errors[:0]}}
+	*r = Request{Encoded: encoded[:0], Scratch: scratch[:0], Attachments: attachments, Outcome: Outcome{Errors: r.Outcome.Errors[:0]}, claim: r.claim}
 }
 
 // WaitDeadline returns the time at which a request must stop waiting for records. That is maxWaitMs after Received, but no later than the

@@ -134,7 +134,7 @@ func (r *Request) Wait(reason Reason, deadline time.Time, wait func(ctx context.
 //
 // At the deadline, or earlier if the rules of the reason say so, end is called once, in a goroutine of its own. It must lead to a
 // response. The response can also come just before that call, and the request is then reused, so end must find that out from the
-// handler's own state. If end is nil, the connection is closed instead, and the handler still has to respond.
+// handler's own state. If end is nil, the connection is closed instead. The handler still has to respond, unless it has a [Claim].
 //
 // A request that is not pipelined, and whose handler returns without a response or a call of Park, is parked for a coordinator.
 func (r *Request) Park(reason Reason, deadline time.Time, end func()) {
@@ -227,11 +227,17 @@ func (c *Conn) checkWaitLocked(r *Request, now time.Time) {
 		c.setAlarmLocked(w.checkAt)
 	case w.end != nil:
 		go w.end() // it may block on a disk
-	case !c.closed:
-		api := r.APIName()
+	default:
+		api, isClaimed, isOpen := r.APIName(), r.takeClaimLocked(), !c.closed
 		go func() {
-			c.logger().Warn("closing the connection, because a request has had no response by its deadline", "api", api)
-			c.close()
+			if isOpen {
+				c.logger().Warn("closing the connection, because a request has had no response by its deadline", "api", api)
+				c.close()
+			}
+			if isClaimed {
+				r.intercept = nil
+				r.ReplyNothing()
+			}
 		}()
 	}
 }

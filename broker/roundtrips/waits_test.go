@@ -49,6 +49,8 @@ const (
 type waitCase struct {
 	deadline time.Duration
 	values   sweep.Values
+	// isForwarded means that the request waits only at a node other than the active controller.
+	isForwarded bool
 	// prepare runs before the fault, and may return another request.
 	prepare func(c *cluster, broker *client, req kmsg.Request, name string) kmsg.Request
 }
@@ -132,9 +134,28 @@ var waitCases = map[int16]waitCase{
 	protocol.KeyAlterUserSCRAMCredentials:   {deadline: storeTimeout, values: sweep.Values{"Upsertions": nil, "Mechanism": 1}},
 	protocol.KeyUpdateFeatures:              {deadline: storeTimeout, values: sweep.Values{"MaxVersionLevel": 1, "UpgradeType": 1}},
 	protocol.KeyUnregisterBroker:            {deadline: storeTimeout, values: sweep.Values{"BrokerID": 9}},
-	protocol.KeyAdmin: {deadline: storeTimeout, prepare: func(_ *cluster, _ *client, _ kmsg.Request, name string) kmsg.Request {
-		return sweep.MethodRequest(adminapi.ExpireOldPassword.Info, name)
-	}},
+	protocol.KeyDescribeQuorum:              {deadline: storeTimeout, isForwarded: true, values: sweep.Values{"Topic": "__cluster_metadata"}},
+	protocol.KeyRemoveRaftVoter: {deadline: storeTimeout, isForwarded: true,
+		values: sweep.Values{"ClusterID": nil, "VoterID": 9, "VoterDirectoryID": [16]byte{1}}},
+	protocol.KeyCreateDelegationToken: {deadline: storeTimeout, values: sweep.Values{"OwnerPrincipalName": nil, "Renewers": nil}},
+	protocol.KeyRenewDelegationToken:  {deadline: storeTimeout, prepare: createTokenFirst},
+	protocol.KeyExpireDelegationToken: {deadline: storeTimeout, values: sweep.Values{"ExpiryPeriodMillis": 600_000}, prepare: createTokenFirst},
+	protocol.KeyAdmin:                 {deadline: storeTimeout}, // each method is sent
+}
+
+// logInForTokens makes the requests for delegation tokens look authenticated, because the cluster's listeners have no logins.
+func logInForTokens(r *network.Request) {
+	if r.Key >= protocol.KeyCreateDelegationToken && r.Key <= protocol.KeyExpireDelegationToken {
+		session := *r.Session
+		session.Authenticated = true
+		r.Session = &session
+	}
+}
+
+func createTokenFirst(_ *cluster, broker *client, req kmsg.Request, _ string) kmsg.Request {
+	token := broker.call(&kmsg.CreateDelegationTokenRequest{}).(*kmsg.CreateDelegationTokenResponse)
+	sweep.Values{"HMAC": token.HMAC}.SetIn(reflect.ValueOf(req))
+	return req
 }
 
 func metadataOf(topic string) kmsg.Request {
@@ -182,6 +203,7 @@ func commitFirst(_ *cluster, broker *client, req kmsg.Request, name string) kmsg
 // waiter is one request of the sweep. Its name is that of its topic, group, transactional id and client id.
 type waiter struct {
 	*client
+	node   int32
 	name   string
 	req    kmsg.Request
 	leaves bool // it disconnects during the wait
@@ -194,38 +216,55 @@ func (w *waiter) frame(req kmsg.Request) []byte {
 	return b
 }
 
-// newWaiters returns two waiters for each API that broker 1 serves. That broker leads and coordinates all that they name.
+// newWaiters returns two waiters for each API that broker 1 serves, and for each method of BarnabasAdmin. That broker leads and
+// coordinates all that they name.
 func (c *cluster) newWaiters() (all []*waiter) {
 	apis := c.dial(1).call(&kmsg.ApiVersionsRequest{}).(*kmsg.ApiVersionsResponse).ApiKeys
-	if !slices.ContainsFunc(apis, func(a kmsg.ApiVersionsResponseApiKey) bool { return a.ApiKey == protocol.KeyAdmin }) {
-		apis = append(apis, kmsg.ApiVersionsResponseApiKey{ApiKey: protocol.KeyAdmin})
-	}
-	for _, api := range apis {
-		if api.ApiKey == protocol.KeyAddPartitionsToTxn {
-			api.MaxVersion = 3 // the last one for clients
-		}
-		for _, leaves := range []bool{false, true} {
-			w := &waiter{client: c.dial(1), name: c.nameAt(1), leaves: leaves}
-			w.req = sweep.Request(api.ApiKey, api.MaxVersion, w.name)
-			if wait, canWait := waitCases[api.ApiKey]; canWait {
-				topic := w.call(creationOf(w.name, spread(1))).(*kmsg.CreateTopicsResponse).Topics[0]
-				ms := clientTimeout.Milliseconds()
-				sweep.Values{"TopicID": topic.TopicID, "TimeoutMillis": ms, "MaxWaitMillis": ms}.SetIn(reflect.ValueOf(w.req))
-				wait.values.SetIn(reflect.ValueOf(w.req))
-				if wait.prepare != nil {
-					w.req = wait.prepare(c, w.client, w.req, w.name)
-				}
+	for _, leaves := range []bool{false, true} {
+		for _, api := range apis {
+			if api.ApiKey != protocol.KeyAdmin {
+				all = append(all, c.newWaiter(api, leaves))
 			}
+		}
+		for _, m := range adminapi.Methods() {
+			w := &waiter{client: c.dial(1), node: 1, name: c.nameAt(1), leaves: leaves}
+			w.req = sweep.MethodRequest(m, w.name)
 			all = append(all, w)
 		}
 	}
 	return all
 }
 
+func (c *cluster) newWaiter(api kmsg.ApiVersionsResponseApiKey, leaves bool) *waiter {
+	if api.ApiKey == protocol.KeyAddPartitionsToTxn {
+		api.MaxVersion = 3 // the last one for clients
+	}
+	wait, canWait := waitCases[api.ApiKey]
+	w := &waiter{node: 1, name: c.nameAt(1), leaves: leaves}
+	if wait.isForwarded {
+		w.node = c.otherThanController()
+	}
+	w.client, w.req = c.dial(w.node), sweep.Request(api.ApiKey, api.MaxVersion, w.name)
+	if !canWait {
+		return w
+	}
+	topic := w.call(creationOf(w.name, spread(1))).(*kmsg.CreateTopicsResponse).Topics[0]
+	ms := clientTimeout.Milliseconds()
+	sweep.Values{"TopicID": topic.TopicID, "TimeoutMillis": ms, "MaxWaitMillis": ms}.SetIn(reflect.ValueOf(w.req))
+	wait.values.SetIn(reflect.ValueOf(w.req))
+	if wait.prepare != nil {
+		w.req = wait.prepare(c, w.client, w.req, w.name)
+	}
+	return w
+}
+
 // run sends the request behind one that never waits, and returns how long it has waited. Work takes no time in the bubble, so any
 // time that the quota counts is a wait.
 func (w *waiter) run(c *cluster) time.Duration {
 	api, start := protocol.APIName(w.req.Key()), time.Now()
+	if call, isMethod := w.req.(*protocol.AdminRequest); isMethod {
+		api = call.Method
+	}
 	w.Conn.SetDeadline(start.Add(hangTime))
 	w.Conn.Write(slices.Concat(w.frame(&kmsg.ApiVersionsRequest{}), w.frame(w.req)))
 	if _, _, err := w.Receive(); err != nil || time.Since(start) > 0 {
@@ -241,7 +280,7 @@ func (w *waiter) run(c *cluster) time.Duration {
 		c.t.Errorf("%s: the response comes after %v, want at most %v", api, took, deadline)
 	}
 	time.Sleep(time.Millisecond) // the time is charged after the response
-	other, probe := c.dial(1), &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}}
+	other, probe := c.dial(w.node), &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}}
 	other.Conn.Write(w.frame(probe))
 	if ms := other.ResponseTo(probe, 0).(*kmsg.MetadataResponse).ThrottleMillis; ms > 0 {
 		c.t.Errorf("%s: after a wait of %v, the client is throttled for %d ms", api, took, ms)
@@ -264,7 +303,8 @@ func TestEachAPIWaitsByTheRules(t *testing.T) {
 		{name: "witnesses", isAffected: func(string) bool { return true }, after: 8 * time.Second},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
-			inClusterWith(t, []string{fixture.AuthorizerOption, "super.users=User:ANONYMOUS"}, func(c *cluster) {
+			inClusterWith(t, []string{fixture.AuthorizerOption, "super.users=User:ANONYMOUS", "delegation.token.secret.key=for the sweep"}, func(c *cluster) {
+				c.onRequest.Store(new(logInForTokens))
 				waiters := c.newWaiters()
 				quota := metadata.QuotaAlteration{Entity: []metadata.QuotaComponent{{Type: "client-id"}},
 					Changes: []metadata.QuotaChange{{Key: "request_percentage", Value: 0.01}}}
@@ -299,11 +339,9 @@ func TestEachAPIWaitsByTheRules(t *testing.T) {
 // expectNoWaits checks that the requests of the sweep have left nothing behind, although the fault lasts.
 func (c *cluster) expectNoWaits() {
 	sockets := c.nodes[1].Broker().Sockets
-	for key, wait := range waitCases {
+	for key := range waitCases {
 		isBetweenNodes := key == protocol.KeyFetch || key == protocol.KeyAdmin
-		// These have begun a write that has no timeout. The coordinator keeps their callbacks until it is replicated.
-		hasWrite := wait.deadline == network.MaxCoordinatorWait
-		if n := sockets.Metrics.APIs[network.Slot(key)].InFlight(); n > 0 && !isBetweenNodes && !hasWrite {
+		if n := sockets.Metrics.APIs[network.Slot(key)].InFlight(); n > 0 && !isBetweenNodes {
 			c.t.Errorf("%d requests of %s are left", n, protocol.APIName(key))
 		}
 	}
@@ -312,7 +350,8 @@ func (c *cluster) expectNoWaits() {
 	}
 	stacks := make([]byte, 4<<20)
 	for stack := range bytes.SplitSeq(stacks[:runtime.Stack(stacks, true)], []byte("\n\n")) {
-		if text := string(stack); strings.Contains(text, "(*Request).Wait") || strings.Contains(text, ".(*Handlers).Handle") {
+		if text := string(stack); strings.Contains(text, "(*Request).Wait") || strings.Contains(text, ".(*Handlers).Handle") ||
+			strings.Contains(text, "shareStateRequests") {
 			c.t.Errorf("a goroutine is left:\n%s", stack)
 		}
 	}

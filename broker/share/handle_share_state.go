@@ -1,7 +1,7 @@
 package share
 
 import (
-	"sync"
+	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -17,17 +17,26 @@ import (
 type shareStateRequests struct {
 	h     *Handlers
 	r     *network.Request
+	claim network.Claim
 	group string
-	calls sync.WaitGroup
+	resp  kmsg.Response
+	left  atomic.Int64 // calls without a result, and one for the handler until it has made all calls
+}
+
+// beginStateRequests prepares the calls for a request. The handler makes them, and then calls finishOne.
+func (h *Handlers) beginStateRequests(r *network.Request, group string, resp kmsg.Response) *shareStateRequests {
+	s := &shareStateRequests{h: h, r: r, claim: r.NewClaim(), group: group, resp: resp}
+	s.left.Store(1)
+	return s
 }
 
 // do executes a call. done is called before the response is sent.
 func (s *shareStateRequests) do(call shareStateCall, topic protocol.UUID, partition int32, done func(shareStateResult, error)) {
-	s.calls.Add(1)
+	s.left.Add(1)
 	call.key = sharestate.Key{Group: s.group, Topic: topic, Partition: partition}
 	call.done = func(a shareStateResult, err error) {
 		done(a, err)
-		s.calls.Done()
+		s.finishOne()
 	}
 	image := s.h.Image()
 	t := image.TopicByID(topic)
@@ -54,19 +63,18 @@ func stateErrorMessage(err error) *string {
 	return messageOrDefault(err)
 }
 
-// reply responds when all calls are done.
-func (s *shareStateRequests) reply(resp kmsg.Response) {
-	go func() {
-		s.calls.Wait()
-		s.r.Reply(resp)
-	}()
+// finishOne responds if no other call is left.
+func (s *shareStateRequests) finishOne() {
+	if s.left.Add(-1) == 0 && s.claim.Take() {
+		s.r.Reply(s.resp)
+	}
 }
 
 // HandleInitializeShareGroupState serves API key 83, v0 (KIP-932). It initializes a share group's state for partitions.
 // Needs ClusterAction.
 func (h *Handlers) HandleInitializeShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.InitializeShareGroupStateRequest), kmsg.NewPtrInitializeShareGroupStateResponse()
-	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
+	s := h.beginStateRequests(r, req.GroupID, resp)
 	resp.Topics = make([]kmsg.InitializeShareGroupStateResponseTopic, len(req.Topics))
 	for i, t := range req.Topics {
 		out := make([]kmsg.InitializeShareGroupStateResponseTopicPartition, len(t.Partitions))
@@ -80,14 +88,14 @@ func (h *Handlers) HandleInitializeShareGroupState(r *network.Request) {
 			})
 		}
 	}
-	s.reply(resp)
+	s.finishOne()
 }
 
 // HandleReadShareGroupState serves API key 84, v0 (KIP-932). It returns a share group's state for partitions to their
 // leader. Needs ClusterAction.
 func (h *Handlers) HandleReadShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.ReadShareGroupStateRequest), kmsg.NewPtrReadShareGroupStateResponse()
-	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
+	s := h.beginStateRequests(r, req.GroupID, resp)
 	resp.Topics = make([]kmsg.ReadShareGroupStateResponseTopic, len(req.Topics))
 	for i, t := range req.Topics {
 		out := make([]kmsg.ReadShareGroupStateResponseTopicPartition, len(t.Partitions))
@@ -107,14 +115,14 @@ func (h *Handlers) HandleReadShareGroupState(r *network.Request) {
 			})
 		}
 	}
-	s.reply(resp)
+	s.finishOne()
 }
 
 // HandleWriteShareGroupState serves API key 85, v0-v1 (KIP-932, KIP-1226). It stores what a share group has processed. Needs
 // ClusterAction.
 func (h *Handlers) HandleWriteShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.WriteShareGroupStateRequest), kmsg.NewPtrWriteShareGroupStateResponse()
-	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
+	s := h.beginStateRequests(r, req.GroupID, resp)
 	resp.Topics = make([]kmsg.WriteShareGroupStateResponseTopic, len(req.Topics))
 	for i, t := range req.Topics {
 		out := make([]kmsg.WriteShareGroupStateResponseTopicPartition, len(t.Partitions))
@@ -135,14 +143,14 @@ func (h *Handlers) HandleWriteShareGroupState(r *network.Request) {
 				})
 		}
 	}
-	s.reply(resp)
+	s.finishOne()
 }
 
 // HandleDeleteShareGroupState serves API key 86, v0 (KIP-932). It forgets what a share group has processed. Needs
 // ClusterAction.
 func (h *Handlers) HandleDeleteShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DeleteShareGroupStateRequest), kmsg.NewPtrDeleteShareGroupStateResponse()
-	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
+	s := h.beginStateRequests(r, req.GroupID, resp)
 	resp.Topics = make([]kmsg.DeleteShareGroupStateResponseTopic, len(req.Topics))
 	for i, t := range req.Topics {
 		out := make([]kmsg.DeleteShareGroupStateResponseTopicPartition, len(t.Partitions))
@@ -155,14 +163,14 @@ func (h *Handlers) HandleDeleteShareGroupState(r *network.Request) {
 				})
 		}
 	}
-	s.reply(resp)
+	s.finishOne()
 }
 
 // HandleReadShareGroupStateSummary serves API key 87, v0-v1 (KIP-932, KIP-1226). It returns a summary of a share group's
 // progress. Needs ClusterAction.
 func (h *Handlers) HandleReadShareGroupStateSummary(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.ReadShareGroupStateSummaryRequest), kmsg.NewPtrReadShareGroupStateSummaryResponse()
-	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
+	s := h.beginStateRequests(r, req.GroupID, resp)
 	resp.Topics = make([]kmsg.ReadShareGroupStateSummaryResponseTopic, len(req.Topics))
 	for i, t := range req.Topics {
 		out := make([]kmsg.ReadShareGroupStateSummaryResponseTopicPartition, len(t.Partitions))
@@ -185,5 +193,5 @@ func (h *Handlers) HandleReadShareGroupStateSummary(r *network.Request) {
 			})
 		}
 	}
-	s.reply(resp)
+	s.finishOne()
 }

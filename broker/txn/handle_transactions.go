@@ -37,7 +37,11 @@ func (h *Handlers) explainFencing(r *network.Request, code protocol.ErrorCode, i
 
 // initTransactionalProducer handles an InitProducerId with a transactional id.
 func (h *Handlers) initTransactionalProducer(r *network.Request, req *kmsg.InitProducerIDRequest) {
+	claim := r.NewClaim()
 	respond := func(p Producer, code protocol.ErrorCode) {
+		if !claim.Take() {
+			return
+		}
 		h.explainFencing(r, code, *req.TransactionalID, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch})
 		resp := kmsg.NewPtrInitProducerIDResponse()
 		resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = fencedCode(r, code, 4), p.ID, p.Epoch
@@ -111,9 +115,14 @@ func (h *Handlers) HandleAddPartitionsToTxn(r *network.Request) {
 		})
 		return
 	}
+	claim := r.NewClaim()
 	h.coordinator.AddPartitions(Partitions{
 		TransactionalID: req.TransactionalID, Producer: Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Partitions: partitions, Wait: true,
-	}, func(code protocol.ErrorCode, _ []protocol.TopicPartition) { all(code) })
+	}, func(code protocol.ErrorCode, _ []protocol.TopicPartition) {
+		if claim.Take() {
+			all(code)
+		}
+	})
 }
 
 // addPartitionsForBrokers serves v4 and later, which a partition leader sends before it appends a transactional batch. Only a
@@ -127,7 +136,7 @@ func (h *Handlers) addPartitionsForBrokers(r *network.Request, req *kmsg.AddPart
 	}
 	resp.Transactions = make([]kmsg.AddPartitionsToTxnResponseTransaction, len(req.Transactions))
 	image := h.Image()
-	left := countdown(len(req.Transactions), func() { r.Reply(resp) })
+	left := replyAfter(len(req.Transactions), r, resp)
 	for i := range req.Transactions {
 		asked, out := &req.Transactions[i], &resp.Transactions[i]
 		out.TransactionalID = asked.TransactionalID
@@ -167,7 +176,7 @@ func (h *Handlers) addPartitionsForBrokers(r *network.Request, req *kmsg.AddPart
 					p.ErrorCode = int16(code)
 					if isMissing[protocol.TopicPartition{Topic: out.Topics[t].Topic, Partition: p.Partition}] {
 						p.ErrorCode = int16(protocol.ErrTransactionAbortable)
-						if r.Version < 5 {
+						if req.Version < 5 {
 							p.ErrorCode = int16(protocol.ErrInvalidTxnState)
 						}
 					}
@@ -209,14 +218,15 @@ func isBrokerOnlyEntry(tx kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	return tx.VerifyOnly || slices.ContainsFunc(tx.Topics, func(t kmsg.AddPartitionsToTxnRequestTransactionTopic) bool { return metadata.IsInternal(t.Topic) })
 }
 
-// countdown returns a function that calls done on its (n+1)th call. Each of n operations calls the function when it finishes,
-// and the caller calls it once more after starting them all. So done runs even if n is 0.
-func countdown(n int, done func()) func() {
+// replyAfter returns a function that responds to r on its (n+1)th call. Each of n operations calls the function when it finishes,
+// and the handler calls it once more after starting them all. So the response is sent even if n is 0.
+func replyAfter(n int, r *network.Request, resp kmsg.Response) func() {
+	claim := r.NewClaim()
 	var left atomic.Int64
 	left.Store(int64(n) + 1)
 	return func() {
-		if left.Add(-1) == 0 {
-			done()
+		if left.Add(-1) == 0 && claim.Take() {
+			r.Reply(resp)
 		}
 	}
 }
@@ -225,7 +235,11 @@ func countdown(n int, done func()) func() {
 // Write on the transactional id and Read on the group.
 func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.AddOffsetsToTxnRequest)
+	claim := r.NewClaim()
 	respond := func(code protocol.ErrorCode) {
+		if !claim.Take() {
+			return
+		}
 		h.explainFencing(r, code, req.TransactionalID, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch})
 		resp := kmsg.NewPtrAddOffsetsToTxnResponse()
 		resp.ErrorCode = fencedCode(r, code, 2)
@@ -255,7 +269,11 @@ func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 // transactional id.
 func (h *Handlers) HandleEndTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.EndTxnRequest)
+	claim := r.NewClaim()
 	respond := func(p Producer, code protocol.ErrorCode) {
+		if !claim.Take() {
+			return
+		}
 		h.explainFencing(r, code, req.TransactionalID, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch})
 		resp := kmsg.NewPtrEndTxnResponse()
 		resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = fencedCode(r, code, 2), p.ID, p.Epoch
@@ -396,11 +414,11 @@ func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 		return
 	}
 	request.ExemptFromQuota(r)
+	left := replyAfter(count, r, resp)
 	if r.Conn.IsMultiplexed() { // markers that wait for a slow partition must not hold the memory that other markers need
 		r.Park(network.ForMarkers, r.Received.Add(network.MaxCoordinatorWait), nil)
 		r.Msg = req // for the audit log
 	}
-	left := countdown(count, func() { r.Reply(resp) })
 	for i, m := range req.Markers {
 		marker := Marker{ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Commit: m.Committed,
 			CoordinatorEpoch: m.CoordinatorEpoch, TransactionVersion: int16(m.TransactionVersion)}

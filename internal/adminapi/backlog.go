@@ -13,6 +13,7 @@ var (
 	LagSeconds = newMethod[LogOffsets, []int64](Info{
 		Name: "lag.seconds", Doc: "the age of the first record from each of some offsets on",
 		OnTopics: acl.Describe, Filters: []Permission{{acl.Describe, acl.GroupResource}},
+		IsCharged: true,
 	}, nil)
 
 	Backlogs = newMethod[PeerLogOffsets, []Backlog](Info{

@@ -11,13 +11,15 @@ import (
 // GroupChanges must go to the group's coordinator. It returns the oldest change first.
 var GroupChanges = newMethod[Group, []GroupChange](Info{
 	Name: "group.changes", Doc: "the last changes of a group's members, with their reasons",
-	OnGroup: acl.Describe,
+	OnGroup:   acl.Describe,
+	IsCharged: true,
 }, nil)
 
 // DescribeGroupActivity must go to the group's coordinator, which asks the leaders.
 var DescribeGroupActivity = newMethod[Group, GroupActivity](Info{
 	Name: "group.activity", Doc: "the principals of a group's members, and what they have fetched or acquired",
 	OnGroup: acl.Describe, Filters: []Permission{{acl.Describe, acl.TopicResource}, {acl.Describe, acl.ClusterResource}},
+	IsCharged: true,
 }, nil)
 
 // GroupActivity is the response of [DescribeGroupActivity].

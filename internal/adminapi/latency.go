@@ -6,6 +6,7 @@ import "github.com/barnabas-broker/barnabas/acl"
 var Latency = newMethod[None, LatencyReport](Info{
 	Name: "latency.report", Doc: "the recent times and errors of requests, and the delays of followers and disks",
 	OnCluster: all(acl.Describe),
+	IsCharged: true,
 }, nil)
 
 // LatencyReport says where the time of one broker has recently gone. What has not happened in that time has no entry.

@@ -39,6 +39,10 @@ type Info struct {
 	Filters []Permission
 	// MaxBytes replaces MaxRequestBytes if it is not 0. Only callers with the permissions of OnCluster get their JSON decoded.
 	MaxBytes int
+	// IsCharged means that the handler's time counts against the caller's request_percentage. Such a handler computes or reads the
+	// disk, and calls [Wait] for any step that waits. Other handlers count as one wait, because they mostly ask the store or other
+	// brokers. A method that needs no permission on the cluster must be charged, or an application could use it to evade its quota.
+	IsCharged bool
 
 	// These follow from the rest of the row.
 	In, Out reflect.Type // of a paged method, Out is the type of an item

@@ -22,7 +22,16 @@ type Caller interface {
 	IsConsole() bool
 	// Audit calls act, and records the changes with its outcome. It does not call act if it must record them first and cannot.
 	Audit(changes []Change, act func() error) error
+	// Wait calls wait, which blocks for the store, other brokers or a service. That time does not count against the client's quota.
+	Wait(wait func())
 }
+
+// callerKey is the key under which the context of a handler has its [Caller].
+type callerKey struct{}
+
+// Wait lets the handler of a method with Info.IsCharged wait for one step; see [Caller]. ctx must be the handler's context, and
+// the goroutine must be the handler's.
+func Wait(ctx context.Context, wait func()) { ctx.Value(callerKey{}).(Caller).Wait(wait) }
 
 // Filter reports whether the caller has one of the permissions of Info.Filters.
 type Filter func(acl.Operation, acl.Resource) bool
@@ -101,17 +110,24 @@ func run[In, Out any](ctx context.Context, caller Caller, req *protocol.AdminReq
 	may := func(op acl.Operation, resource acl.Resource) bool {
 		return slices.Contains(m.Filters, Permission{op, resource.Type}) && caller.MayQuietly(op, resource)
 	}
+	handle := func() error {
+		call := func() { out, err = handler(context.WithValue(ctx, callerKey{}, caller), may, in) }
+		if m.IsCharged {
+			call()
+		} else {
+			caller.Wait(call)
+		}
+		return err
+	}
 	if audit == nil {
-		return handler(ctx, may, in)
+		err = handle()
+		return out, err
 	}
 	changes := audit(in)
 	for i := range changes {
 		changes[i].What = strings.TrimSpace(m.Name + " " + changes[i].What)
 	}
-	err = caller.Audit(changes, func() (err error) {
-		out, err = handler(ctx, may, in)
-		return err
-	})
+	err = caller.Audit(changes, handle)
 	return out, err
 }
 

@@ -26,11 +26,19 @@ type client struct {
 	audited  []Change
 	requests int
 	largest  int // bytes of the largest response
+
+	isWaiting bool
 }
 
 func (c *client) Authorize(acl.Operation, acl.Resource) bool  { return c.allowed }
 func (c *client) MayQuietly(acl.Operation, acl.Resource) bool { return c.allowed }
 func (c *client) IsConsole() bool                             { return false }
+
+func (c *client) Wait(wait func()) {
+	c.isWaiting = true
+	wait()
+	c.isWaiting = false
+}
 
 func (c *client) Audit(changes []Change, act func() error) error {
 	c.audited = append(c.audited, changes...)
@@ -66,6 +74,35 @@ func TestEachRowHasUniqueNameAndRequiresPermission(t *testing.T) {
 	}
 	if err := new(Info).authorizeOnCluster(&client{allowed: true}); err == nil {
 		t.Error("a method that asks for no permission is allowed")
+	}
+}
+
+// An application needs no permission on the cluster for some methods. Their work must count against its quota.
+func TestOnlyWaitsAreNotCharged(t *testing.T) {
+	for _, m := range Methods() {
+		if len(m.OnCluster) == 0 && !m.IsCharged {
+			t.Errorf("%s needs no permission on the cluster, and is not charged", m.Name)
+		}
+	}
+	c := &client{allowed: true}
+	expect := func(what string, isWaiting bool) {
+		if c.isWaiting != isWaiting {
+			t.Errorf("%s counts as a wait: %v", what, c.isWaiting)
+		}
+	}
+	Handle(&c.mux, UsersOfTopics, func(ctx context.Context, _ Filter, _ Topics) (map[string]TopicUsers, error) {
+		expect("a charged method", false)
+		Wait(ctx, func() { expect("its step that waits", true) })
+		return nil, nil
+	})
+	Handle(&c.mux, RotateTopicKey, func(context.Context, Filter, TopicKeyRotation) (None, error) {
+		expect("a change", true)
+		return None{}, nil
+	})
+	_, usersErr := UsersOfTopics.Call(t.Context(), c, Topics{Names: []string{"t"}})
+	_, rotationErr := RotateTopicKey.Call(t.Context(), c, TopicKeyRotation{Topic: "t"})
+	if err := errors.Join(usersErr, rotationErr); err != nil {
+		t.Error(err)
 	}
 }
 

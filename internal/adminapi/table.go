@@ -54,6 +54,7 @@ var (
 	Notices = newPaged[incident.Subject](Info{
 		Name: "incidents.notices", Doc: "the notices of applications that concern one group or topic, or all groups",
 		OnCluster: all(acl.DescribeConfigs), Filters: Incidents.Info().Filters,
+		IsCharged: true,
 	}, nil, func(i incident.Incident) string { return string(i.Kind) + " " + i.Key })
 
 	CheckNextStart = newMethod[None, NextStart](Info{
@@ -84,6 +85,7 @@ var (
 			{acl.Describe, acl.TransactionalIDResource}, {acl.Describe, acl.DelegationTokenResource},
 			{acl.Describe, acl.UserResource}, {acl.DescribeConfigs, acl.ClusterResource}, {acl.DescribeConfigs, acl.TopicResource},
 		},
+		IsCharged: true,
 	}, nil)
 
 	HiddenSettings = newMethod[None, []Setting](Info{
@@ -100,6 +102,7 @@ var (
 	TenantBytes = newMethod[None, map[string]int64](Info{
 		Name: "tenants.stored-bytes", Doc: "the stored bytes of the partitions that the broker leads, by the prefix of a tenant",
 		OnCluster: all(acl.DescribeConfigs),
+		IsCharged: true,
 	}, nil)
 
 	OthersTenantBytes = newMethod[TenantsAsker, TenantsSum](Info{
@@ -109,7 +112,8 @@ var (
 
 	RemoteSummaries = newMethod[Topics, map[string]*metadata.RemoteSummary](Info{
 		Name: "remote.summaries", Doc: "what the object store has of tiered topics",
-		OnTopics: acl.DescribeConfigs,
+		OnTopics:  acl.DescribeConfigs,
+		IsCharged: true,
 	}, nil)
 )
 
@@ -143,6 +147,7 @@ var (
 	RemoteLosses = newPaged[None](Info{
 		Name: "remote.losses", Doc: "the offsets that are neither in the object store nor on a disk",
 		OnCluster: all(acl.DescribeConfigs), Filters: []Permission{{acl.DescribeConfigs, acl.TopicResource}},
+		IsCharged: true,
 	}, nil, RemoteLoss.key)
 
 	TakeOverRemoteStore = newMethod[RemoteTakeOver, None](Info{
@@ -188,6 +193,7 @@ var (
 	KeptPositions = newPaged[DeletedTopicID](Info{
 		Name: "topic.kept-positions", Doc: "the positions that the broker's groups have in a deleted topic",
 		OnCluster: all(acl.Describe), Filters: []Permission{{acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource}},
+		IsCharged: true,
 	}, nil, func(p KeptPosition) string { return p.Group })
 
 	LowerKeptPositions = newMethod[KeptEnds, Coverage](Info{
@@ -203,6 +209,7 @@ var (
 	UsersOfTopics = newMethod[Topics, map[string]TopicUsers](Info{
 		Name: "topic.users", Doc: "the clients and groups that are using topics, and for how long a deletion would keep the files",
 		OnTopics: acl.Describe, Filters: []Permission{{acl.Describe, acl.ClusterResource}, {acl.Describe, acl.GroupResource}},
+		IsCharged: true,
 	}, nil)
 
 	UndeleteTopic = newMethod[TopicUndelete, UndeletePlan](Info{
@@ -227,11 +234,13 @@ var (
 		Name: "traffic.clients", Doc: "the broker's clients, with their rates and last errors",
 		OnCluster: all(acl.Describe),
 		Filters:   []Permission{{acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource}, {acl.Describe, acl.TransactionalIDResource}},
+		IsCharged: true,
 	}, nil, func(c trafficapi.Client) string { return c.Host + " " + c.Principal + " " + c.ClientID })
 
 	TopicTraffic = newMethod[Topics, map[string]trafficapi.Topic](Info{
 		Name: "traffic.topics", Doc: "the rates of partitions, the writers and readers of topics, and their last use",
 		OnTopics: acl.Describe, Filters: []Permission{{acl.Describe, acl.ClusterResource}},
+		IsCharged: true,
 	}, nil)
 
 	// ClientEvidence returns one element for each question.
@@ -257,11 +266,13 @@ var (
 	UnusedACLs = newPaged[None](Info{
 		Name: "security.unused-acls", Doc: "the ACLs that have decided no request since the broker's start",
 		OnCluster: all(acl.DescribeConfigs, acl.Describe),
+		IsCharged: true,
 	}, nil, (*acl.Binding).String)
 
 	Passwords = newPaged[None](Info{
 		Name: "security.passwords", Doc: "the users that have a password, and when it was set",
 		OnCluster: all(acl.DescribeConfigs, acl.Describe),
+		IsCharged: true,
 	}, nil, func(p facts.Password) string { return p.User })
 )
 
@@ -340,11 +351,13 @@ var (
 	MirrorStatus = newPaged[None](Info{
 		Name: "mirror.status", Doc: "the broker's view of all mirrors",
 		OnCluster: all(acl.DescribeConfigs), Filters: byDescribeConfigs,
+		IsCharged: true,
 	}, nil, mirrorapi.Part.Key)
 
 	MirrorTopicStates = newMethod[Topics, map[string]mirrorapi.TopicState](Info{
 		Name: "mirror.topic-states", Doc: "reports to another site whether this one has taken topics over",
-		OnTopics: acl.DescribeConfigs,
+		OnTopics:  acl.DescribeConfigs,
+		IsCharged: true,
 	}, nil)
 
 	CheckMirror = newPaged(mirrorRow("check", "asks the source what a mirror would copy"), auditMirrorDefinition, mirrorapi.Part.Key)

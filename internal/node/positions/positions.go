@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
@@ -20,6 +21,10 @@ import (
 
 // maxNamedMembers bounds the note on one group.
 const maxNamedMembers = 5
+
+// lowerTimeout limits the wait for the coordinators' writes. The write of a share state has no timeout of its own. If the followers
+// hung, the operator's request would otherwise wait for the whole outage, also after its sender has given up.
+const lowerTimeout = 30 * time.Second
 
 // errSharesLoading comes with the notes on all other groups.
 var errSharesLoading = protocol.Errorf(protocol.ErrCoordinatorLoadInProgress, "The states of some share groups are being loaded.")
@@ -115,6 +120,8 @@ func (c Coordinators) Lower(ctx context.Context, ends adminapi.LogEnds, isCurren
 	for _, n := range notes { // first, because a failure may leave some of them lowered
 		c.Logger.Warn("lowering a group to the end of a shortened log", "group", n.Group, "topic", n.Topic, "note", n.Text)
 	}
+	ctx, cancel := context.WithTimeout(ctx, lowerTimeout)
+	defer cancel()
 	offsets, offsetsErr := c.Groups.Lower(ctx, endOf)
 	shares, sharesErr := c.Shares.Lower(ctx, endOf)
 	if err := cmp.Or(offsetsErr, sharesErr); err != nil {

@@ -148,7 +148,7 @@ func (s *Service) reportPositions(_ context.Context, may adminapi.Filter, in adm
 func (s *Service) reportUsers(ctx context.Context, may adminapi.Filter, in adminapi.Topics) (map[string]adminapi.TopicUsers, error) {
 	image, showsClients := s.Store.Image(), may(acl.Describe, acl.Cluster())
 	if showsClients && s.Store.Supports(metadata.Undelete) == nil {
-		image = s.freshImage(ctx)
+		adminapi.Wait(ctx, func() { image = s.freshImage(ctx) })
 	}
 	clients, _ := s.Clients.TopicClients(in.Names, time.Now())
 	groups, hasRoom := s.Groups.Subscribers(in.Names), s.Logs.HasRoomForKept()
