@@ -3,6 +3,7 @@ package acl
 import (
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -98,4 +99,31 @@ func TestLintFindsWhatDoesNothingAndWhatDoesTooMuch(t *testing.T) {
 	if unused := a.Snapshot().Unused(); len(unused) != 2 {
 		t.Errorf("unused: %v", unused)
 	}
+}
+
+// An operator may delete the ACLs that are reported as unused, so the report must not name one that a client needs.
+func TestNeededACLIsNotReportedAsUnused(t *testing.T) {
+	user, host := auth.Principal{Type: "User", Name: "a"}, netip.MustParseAddr("10.0.0.1")
+	mayWrite := func(topic string) Binding { return Binding{TopicResource, topic, Literal, "User:a", "*", Write, Allow} }
+	t.Run("after the removal of many others", func(t *testing.T) {
+		var others []Binding
+		for i := range 100 {
+			others = append(others, mayWrite(strconv.Itoa(i)))
+		}
+		a := NewStandardAuthorizer(Options{})
+		a.Swap(a.Snapshot().Apply(append(others, mayWrite("orders")), nil))
+		a.Authorize(user, host, Write, Topic("orders"))
+		if unused := a.Snapshot().Apply(nil, others).Unused(); len(unused) > 0 {
+			t.Errorf("unused: %v", unused)
+		}
+	})
+	t.Run("for a protected topic", func(t *testing.T) {
+		a := NewStandardAuthorizer(Options{ProtectedTopics: []string{"_schemas"}})
+		a.Swap(a.Snapshot().Apply([]Binding{mayWrite(Wildcard), mayWrite("_schemas")}, nil))
+		a.Authorize(user, host, Write, Topic("_schemas"))
+		a.Authorize(user, host, Write, Topic("orders"))
+		if unused := a.Snapshot().Unused(); len(unused) > 0 {
+			t.Errorf("unused: %v", unused)
+		}
+	})
 }

@@ -33,9 +33,15 @@ func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool 
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.Covering(q.Resource), func(b *Binding) bool {
-		return b.Permission == Allow && b.PatternType == Literal && b.ResourceName == q.Resource.Name && a.mismatchReason(s, b, &q) == ""
-	})
+	for _, r := range s.coveringEntries(q.Resource) {
+		isLiteralAllow := r.Permission == Allow && r.PatternType == Literal && r.ResourceName == q.Resource.Name
+		if isLiteralAllow && a.mismatchReason(s, &r.Binding, &q) == "" {
+			// The ordinary rules may have found a wider ACL first, and marked only that one as used. The action needs this one too.
+			r.used.Store(true)
+			return false
+		}
+	}
+	return true
 }
 
 // CannotDistinguishBrokersFromClients reports whether the settings would prevent brokers from writing to the protected topics on

@@ -85,7 +85,8 @@ func (s *Snapshot) without(removed []Binding) *Snapshot {
 	next, ed := &Snapshot{groups: s.groups}, new(editID)
 	for r := range s.allIndexedACLs() {
 		if !gone[r.Binding] {
-			next.addOrRemove(ed, r.Binding, false)
+			// The copy must remember that the ACL was used. Otherwise the security report would advise to delete it.
+			next.addOrRemove(ed, r.Binding, false).used.Store(r.used.Load())
 		}
 	}
 	return next
@@ -94,10 +95,11 @@ func (s *Snapshot) without(removed []Binding) *Snapshot {
 // Len is the number of ACLs.
 func (s *Snapshot) Len() int { return s.count }
 
-// addOrRemove adds or removes one ACL. No other goroutine may see s yet.
-func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) {
+// addOrRemove adds or removes one ACL. It returns the new entry of the index, or nil if it has changed nothing. No other goroutine may
+// see s yet.
+func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) *indexedACL {
 	if b.ResourceType <= AnyResource || b.ResourceType >= resourceTypeCount || (b.PatternType != Literal && b.PatternType != Prefixed) {
-		return
+		return nil
 	}
 	t := &s.types[b.ResourceType]
 	who, _ := parsePrincipal(b.Principal)
@@ -106,7 +108,7 @@ func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) {
 		r.host = new(host)
 	}
 	if t.aclsForPattern(&b).get(who).has(r) != remove {
-		return // nothing to do: already added, or already removed
+		return nil // already added, or already removed
 	}
 	if remove {
 		s.count--
@@ -116,12 +118,13 @@ func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) {
 	t.putShard(ed, who, r, remove)
 	if b.PatternType == Literal && b.ResourceName == Wildcard {
 		t.wildcard = t.wildcard.withAddedOrRemoved(ed, r, remove)
-		return
+		return r
 	}
 	if t.root == nil {
 		t.root = &radixNode{edit: ed}
 	}
 	t.root = t.root.withAddedOrRemoved(ed, b.ResourceName, r, remove)
+	return r
 }
 
 func (t *typeIndex) shard(n int) *shard {
@@ -243,15 +246,7 @@ func (s *Snapshot) Matching(f *Filter) []*Binding {
 
 // Covering returns the ACLs whose pattern covers the resource, for all principals.
 func (s *Snapshot) Covering(resource Resource) []*Binding {
-	if resource.Type <= AnyResource || resource.Type >= resourceTypeCount {
-		return nil
-	}
-	var rules []*indexedACL
-	t := &s.types[resource.Type]
-	rules = t.wildcard.appendAll(rules)
-	for w := t.walk(resource.Name); w.next(); {
-		rules = w.found.appendAll(rules)
-	}
+	rules := s.coveringEntries(resource)
 	covering := make([]*Binding, len(rules))
 	for i, r := range rules {
 		covering[i] = &r.Binding
@@ -260,8 +255,20 @@ func (s *Snapshot) Covering(resource Resource) []*Binding {
 	return covering
 }
 
-// Unused returns the ACLs that have not determined any decision since they were put into the index. That is when an ACL was
-// added, when this process started, or when [Snapshot.Apply] last rebuilt the index to remove many ACLs.
+// coveringEntries is like Covering, but returns the entries of the index, in no order.
+func (s *Snapshot) coveringEntries(resource Resource) (rules []*indexedACL) {
+	if resource.Type <= AnyResource || resource.Type >= resourceTypeCount {
+		return nil
+	}
+	t := &s.types[resource.Type]
+	rules = t.wildcard.appendAll(rules)
+	for w := t.walk(resource.Name); w.next(); {
+		rules = w.found.appendAll(rules)
+	}
+	return rules
+}
+
+// Unused returns the ACLs that have not determined any decision since they were added, or since this process started.
 func (s *Snapshot) Unused() []*Binding {
 	var unused []*Binding
 	for r := range s.allIndexedACLs() {
