@@ -97,10 +97,6 @@ type Validator struct {
 	// MaxDecompressedBytes bounds what the records of a batch may decompress to; 0 means
 	// DefaultMaxDecompressedBytes.
 	MaxDecompressedBytes int
-	// SkipRecords skips validating the individual records of magic 2 batches that need no rewriting. Only the header and the
-	// CRC are checked then, so consumers can receive malformed records from a faulty producer. The records are always
-	// checked on compacted topics and on topics with a MaxRecordBytes.
-	SkipRecords bool
 
 	buf      RecordsBuffer
 	builder  BatchBuilder
@@ -129,7 +125,7 @@ func (v *Validator) Validate(records []byte, s *ValidateSettings, r *ValidateRes
 		*r = ValidateResult{}
 		v.Release()
 		if fault.Is(err) { // after a panic the scratch memory may be in any state
-			*v = Validator{MaxDecompressedBytes: v.MaxDecompressedBytes, SkipRecords: v.SkipRecords}
+			*v = Validator{MaxDecompressedBytes: v.MaxDecompressedBytes}
 		}
 	}
 	v.errs = nil
@@ -188,17 +184,11 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 	if !inPlace {
 		return v.rewrite(records[:set.size], &set, s, r)
 	}
-	if v.SkipRecords && !s.CompactedTopic && s.MaxRecordBytes == 0 {
-		if err := v.checkHeaderOnly(&set.first, s); err != nil {
-			return err
-		}
-	} else {
-		if err := v.checkInPlace(records, &set.first, s); err != nil {
-			return err
-		}
-		if !v.sequential && !set.first.IsControl() {
-			return v.rewrite(records[:set.size], &set, s, r)
-		}
+	if err := v.checkInPlace(records, &set.first, s); err != nil {
+		return err
+	}
+	if !v.sequential && !set.first.IsControl() {
+		return v.rewrite(records[:set.size], &set, s, r)
 	}
 	v.assignInPlace(records[:set.size], &set.first, s, r)
 	return nil
@@ -273,16 +263,6 @@ func (v *Validator) rewriteSizes(size int) (scratch, out int) {
 		return 0, size + slack
 	}
 	return size + slack, min(size+size/4+slack, 2<<20)
-}
-
-// checkHeaderOnly is used instead of Validator.checkRecords if SkipRecords is set. It makes the checks that the header alone allows.
-func (v *Validator) checkHeaderOnly(h *RecordBatch, s *ValidateSettings) error {
-	v.count = int64(h.RecordCount)
-	v.maxTimestamp = max(h.MaxTimestamp, -1)
-	if code, message := checkTimestamp(h, h.MaxTimestamp, h.LastOffset(), s); code != None {
-		return Errorf(code, "%s", message)
-	}
-	return nil
 }
 
 // checkRecords checks every record of the batch at the start of b. If build is true, it also adds each record to v.builder.

@@ -142,13 +142,11 @@ func TestRecordsOfCompressedBatchesAreLimited(t *testing.T) {
 				want = ErrInvalidRecord
 			}
 			for _, target := range []Codec{CodecProducer, CodecNone} {
-				for _, skip := range []bool{false, true} {
-					s := clientSettings()
-					s.MaxRecordBytes, s.TargetCodec = 1000, target
-					v := Validator{SkipRecords: skip}
-					if _, err := v.validated(bytes.Clone(b), s); codeOf(err) != want {
-						t.Errorf("%s to %v, %d bytes: %v, want %v", codecName(codec), target, size, err, want)
-					}
+				s := clientSettings()
+				s.MaxRecordBytes, s.TargetCodec = 1000, target
+				var v Validator
+				if _, err := v.validated(bytes.Clone(b), s); codeOf(err) != want {
+					t.Errorf("%s to %v, %d bytes: %v, want %v", codecName(codec), target, size, err, want)
 				}
 			}
 			if old, err := DownConvert(nil, b, 1, 0); err == nil && size > 1001 {
@@ -210,28 +208,6 @@ func TestInvalidRecordsAreCountedAndTheFirstNamed(t *testing.T) {
 		if _, err := v.validated(testBatch(t, codec, 1, 1), s); err != nil {
 			t.Error(err)
 		}
-	}
-}
-
-func TestSkippedRecordsStillMeetTheHeadersRules(t *testing.T) {
-	v := Validator{SkipRecords: true}
-	s := clientSettings()
-	b := testBatch(t, CodecGzip, 3, 50)
-	for i := BatchOverhead; i < len(b); i++ {
-		b[i] = 0 // no gzip at all
-	}
-	r, err := v.validated(resealed(bytes.Clone(b)), s)
-	if err != nil || r.RecordCount != 3 || r.MaxTimestamp != captureTime+2 || r.LastOffset != 502 {
-		t.Errorf("%+v, %v", r, err)
-	}
-	s.TimestampBeforeMaxMs = 10
-	if _, err := v.validated(resealed(bytes.Clone(b)), s); codeOf(err) != ErrInvalidTimestamp {
-		t.Error(err)
-	}
-	s = clientSettings()
-	s.CompactedTopic = true
-	if _, err := v.validated(resealed(bytes.Clone(b)), s); codeOf(err) != ErrUnknownServerError {
-		t.Error(err)
 	}
 }
 
