@@ -8,8 +8,6 @@ func (h *Handlers) Testing() Testing { return Testing{h} }
 
 // ForgetNames makes all sessions look as if their topics had been unknown when the client first asked for them.
 func (t Testing) ForgetNames() {
-	t.h.sessions.mu.Lock()
-	defer t.h.sessions.mu.Unlock()
 	for _, session := range t.h.sessions.byID.All() {
 		session.mu.Lock()
 		for _, p := range session.partitions {
