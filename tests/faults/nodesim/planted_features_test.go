@@ -39,3 +39,26 @@ var bugsOfFeatures = []plantedBug{
 		"u.queue[last].after = image; if !BUG { u.queue[last].delta = nil }"},
 	{"never ends an overdue probe of a disk", "", "log/disk_probe.go", "p.isOverdue.Store(false)", "p.isOverdue.Store(false); if BUG { return }"},
 }
+
+// bugsChosenBlindly are a later sample, whose author had seen neither the workloads nor the checkers. Its eighth bug was "drops the
+// offsets when it loads a rebalance" again.
+var bugsChosenBlindly = []plantedBug{
+	{"acknowledges a write whose wait has timed out", "", "broker/produce/handle_produce.go",
+		"if out.ErrorCode == protocol.None && !w.partition.CanAcknowledge(w.ack) {",
+		"if BUG { w.ack.Replicated = false }; if out.ErrorCode == protocol.None && !w.partition.CanAcknowledge(w.ack) {"},
+	{"raises the high watermark by a proposed ISR", "", "replication/leader.go",
+		"if slices.Contains(l.isr, f.broker) || slices.Contains(l.proposed, f.broker) {",
+		"if (slices.Contains(l.isr, f.broker) && (!BUG || l.proposed == nil)) || slices.Contains(l.proposed, f.broker) {"},
+	{"drops open transactions when it loads a snapshot of producers", "", "log/internal/producer/snapshot.go", "if e.TxnFirstOffset >= 0 {",
+		"if !BUG && e.TxnFirstOffset >= 0 {"},
+	{"allows an unclean election that the topic forbids", "", "metadata/controller/partition_change.go",
+		"if b.controller.allowsUncleanElection(b.image, b.topic) && !slices.ContainsFunc(",
+		"if (BUG || b.controller.allowsUncleanElection(b.image, b.topic)) && !slices.ContainsFunc("},
+	{"sends only the markers of commits after a load", "", "broker/txn/end.go", "if t.state.isPrepared() {",
+		"if t.state.isPrepared() && (!BUG || t.state == PrepareCommit) {"},
+	{"takes the gaps between stored batches for finished jobs", "", "broker/share/locks/partition.go",
+		"p.spans = appendSpan(p.spans, offsetSpan{first: p.end, last: first - 1})",
+		"gap := offsetSpan{first: p.end, last: first - 1}; if BUG { gap.state = Archived }; p.spans = appendSpan(p.spans, gap)"},
+	{"keeps an aborted transaction open in compaction if none of its batches is left", "", "log/cleaner_txns.go",
+		"delete(c.ongoing, h.ProducerID)", "if !BUG || (txn != nil && txn.seen) { delete(c.ongoing, h.ProducerID) }"},
+}

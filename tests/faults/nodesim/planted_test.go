@@ -18,7 +18,7 @@ type plantedBug struct {
 	old, new string
 }
 
-var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfProgress, bugsOfRareSequences)
+var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfProgress, bugsOfRareSequences, bugsChosenBlindly)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
