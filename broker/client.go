@@ -64,7 +64,7 @@ func (c *client) Handle(r *network.Request) {
 	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
 		// The handler may have responded, and r may already be in use for another request. So do not read r here.
-		c.UseTime(c.conn.Session(), c.conn.ClientID(), c.workBegan)
+		c.ChargeRequestTime(c.conn.Session(), c.conn.ClientID(), c.workBegan)
 	}
 }
 

@@ -79,7 +79,7 @@ func (t *ControllerTools) Serve(store metadata.QuorumStore, authorizer acl.Autho
 	live.Store(t.opts.Config)
 	ctx, cancel := context.WithCancel(context.Background())
 	h := &handlers{apis: newAPIIndex(t.table), Context: &request.Context{NodeID: t.opts.NodeID, Ctx: ctx, Logger: t.opts.Logger, Metadata: store,
-		Config: live.Load, Quotas: newQuotaManager(t.opts.Config.Broker().Quota), Access: authorizer, ByProof: t.opts.BySecret, Audit: to}}
+		Config: live.Load, Quotas: newQuotaManager(t.opts.Config.Broker().Quota), Access: authorizer, UsesClusterSecret: t.opts.BySecret, Audit: to}}
 	h.ACLs, _ = authorizer.(*acl.StandardAuthorizer)
 	h.LogLimiter.Every, h.LogLimiter.Most = 10*time.Second, 1024
 	for _, a := range t.table {

@@ -30,12 +30,12 @@ func (h *handlers) handleEnvelope(r *network.Request) {
 	switch l := h.Config().Broker().Listeners.InterBroker(); {
 	case r.Session.TokenID != "" || r.Session.IsRepresented():
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
-	case l == nil || r.Session.Listener.Name() != l.Name || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || (!h.ByProof && !h.isSuperUser(r)):
+	case l == nil || r.Session.Listener.Name() != l.Name || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || (!h.UsesClusterSecret && !h.isSuperUser(r)):
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
 	case err != nil || who.Principal.Type == request.NodePrincipal.Type:
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
 	default:
-		if !h.ByProof { // without a cluster secret, the sender may be any super user rather than a broker, so audit this
+		if !h.UsesClusterSecret { // without a cluster secret, the sender may be any super user rather than a broker, so audit this
 			login := network.Authentication{Mechanism: "ENVELOPE", Principal: who.Principal, Previous: r.Session.Principal, Certificate: r.Session.Certificate}
 			r.Wait(network.ForService, network.OwnDeadline, func(context.Context) { err = connectionHandler{h}.Authenticated(r.Conn, &login) })
 			if err != nil {

@@ -185,7 +185,7 @@ func (b *Broker) buildControlPath() (err error) {
 	if err := b.readClusterSecret(); err != nil {
 		return err
 	}
-	b.ByProof = b.secret != nil
+	b.UsesClusterSecret = b.secret != nil
 	b.security = security.New(security.Options{
 		NodeID:         b.NodeID,
 		Config:         b.atOpen,

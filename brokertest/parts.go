@@ -14,7 +14,7 @@ const partInterval = 10 * time.Millisecond
 // nil if recording is off.
 func (a *activeRule) sendInParts(r *network.Request, kept *recordedRequest) {
 	response, err := frameWithFileRecords(r)
-	r.DropResponse()
+	r.ClearResponse()
 	time.Sleep(a.Rule.Delay)
 	switch {
 	case err != nil:

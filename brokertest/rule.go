@@ -305,7 +305,7 @@ func (rs *rules) intercept(r *network.Request, handle func(*network.Request), ke
 // failRequest ends a request in the way that the rule defines.
 func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
 	if a.Rule.After && (a.Rule.Error != "" || a.Rule.Cut || a.Rule.NoResponse) {
-		r.DropResponse()
+		r.ClearResponse()
 	}
 	produce, isProduce := message.(*kmsg.ProduceRequest)
 	switch {

@@ -232,7 +232,7 @@ func (h *Handlers) createAndAudit(r *network.Request, names []string, spent map[
 	for name := range rejected {
 		unmade += spent[name]
 	}
-	request.NotCreated(r, unmade)
+	request.RefundAutoCreation(r, unmade)
 	created := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return rejected[name] != protocol.None })
 	_ = h.AuditCreation(r, audit.Succeeded, created) // it fails only for audit.Begun
 	return rejected

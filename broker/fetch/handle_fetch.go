@@ -53,9 +53,9 @@ type fetch struct {
 	starved bool // the last read left out records, because there was no memory to convert or copy them
 	ended   bool
 
-	lentBytes int64 // memory reserved for the object store's blocks that the last read uses; see lendBlock
+	lentBytes int64 // memory reserved for the object store's blocks that the last read uses; see reserveRemoteBlock
 
-	// If a consumer's position is beyond the end of a partition, the leadership must be confirmed first; see checkRejection. confirmation
+	// If a consumer's position is beyond the end of a partition, the leadership must be confirmed first; see checkBeyondEnd. confirmation
 	// is the result, once it is known. If the last read found the confirmation still in progress, confirming is a channel that is closed
 	// at its end. Otherwise both are nil.
 	confirmation *replication.Confirmation

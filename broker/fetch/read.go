@@ -140,7 +140,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	// A position beyond our log may be valid at a newer leader that we do not know of. Before the code below reports a divergence or
 	// OFFSET_OUT_OF_RANGE, we must be sure that there is no such leader.
 	if !f.replica && p.isBeyond(l) {
-		if reason := f.checkRejection(partition, role, res); reason != nil {
+		if reason := f.checkBeyondEnd(partition, role, res); reason != nil {
 			res.isBlocked = true
 			return f.withhold(p, res, reason)
 		}
@@ -194,7 +194,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if f.reserveInline(int(res.region.Size())) {
 		return f.copyRegion(res)
 	}
-	if (res.region.IsEncrypted() && !f.replica) || (data.IsRemote && !f.lendBlock(res)) {
+	if (res.region.IsEncrypted() && !f.replica) || (data.IsRemote && !f.reserveRemoteBlock(res)) {
 		return f.copyLargeRegion(l, p, res, minOneBatch)
 	}
 	return nil
@@ -518,7 +518,7 @@ func (f *fetch) failPartition(p *fetchPartition, res *fetchResult, err error) {
 	// Name the present leader (KIP-951). We skip that if the leadership is unconfirmed, because this broker's metadata may be outdated.
 	isMisdirected := code == protocol.ErrNotLeaderOrFollower || code == protocol.ErrFencedLeaderEpoch
 	if f.r.Version >= 16 && isMisdirected && !errors.Is(err, errUnconfirmed) {
-		f.h.NameLeader(f.r, p.name, p.key.partition, &res.out.CurrentLeader, &f.resp.NodeEndpoints)
+		f.h.AddLeaderHint(f.r, p.name, p.key.partition, &res.out.CurrentLeader, &f.resp.NodeEndpoints)
 	}
 }
 

@@ -32,9 +32,9 @@ import (
 const (
 	// redirectPause is the minimum time before a consumer is redirected again, if it has come back without reading from the follower.
 	redirectPause = 10 * time.Second
-	// A consumer that cannot reach its follower may lose much time before it comes back. Its pause then grows by vainWaitFactor times the
+	// A consumer that cannot reach its follower may lose much time before it comes back. Its pause then grows by lostTimeFactor times the
 	// lost time, and at most by maxExtraPause.
-	vainWaitFactor = 10
+	lostTimeFactor = 10
 	maxExtraPause  = 30 * time.Minute
 	// redirectSlots limits the redirections that one connection remembers. Partitions are hashed to slots. If two partitions share a
 	// slot, the redirection of one of them may be delayed by one pause.
@@ -103,12 +103,12 @@ func (r *redirections) noteSent(key redirectKey, offset, brokerEpoch int64, now 
 }
 
 // noteUnread is called if a client has come back and there are records at its fetch offset. If that offset is the same as at the
-// redirection, the client got nothing from the follower, and noteUnread extends the pause; see vainWaitFactor.
+// redirection, the client got nothing from the follower, and noteUnread extends the pause; see lostTimeFactor.
 func (r *redirections) noteUnread(slot uint16, offset int64, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if last, ok := r.pending[slot]; ok && last.offset == offset {
-		extra := min(vainWaitFactor*now.Sub(last.pauseFrom), maxExtraPause)
+		extra := min(lostTimeFactor*now.Sub(last.pauseFrom), maxExtraPause)
 		r.pending[slot] = redirection{pauseFrom: now.Add(extra), offset: -1, brokerEpoch: last.brokerEpoch, isServed: true}
 	}
 }

@@ -20,10 +20,10 @@ func (f *fetch) readLog(l *log.Log, p *fetchPartition, res *fetchResult, most in
 	return data, err
 }
 
-// lendBlock reports whether a region from the object store can be sent without a copy. Such a region is a part of a downloaded block, and
-// keeps the whole block in memory until the response is sent. So lendBlock reserves the size of the block. It returns false if the region
+// reserveRemoteBlock reports whether a region from the object store can be sent without a copy. Such a region is a part of a downloaded block, and
+// keeps the whole block in memory until the response is sent. So reserveRemoteBlock reserves the size of the block. It returns false if the region
 // is less than half of the block, or if the client cannot get that much memory. The caller then copies the region.
-func (f *fetch) lendBlock(res *fetchResult) bool {
+func (f *fetch) reserveRemoteBlock(res *fetchResult) bool {
 	_, size := res.region.InMemory()
 	if res.region.Size() < size/2 {
 		return false

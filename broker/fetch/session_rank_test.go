@@ -16,7 +16,7 @@ import (
 // Any client can send a replica id. Only a client with ClusterAction may evict a consumer's session for it.
 func TestReplicaIDAloneEvictsNoSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &Handlers{Context: &request.Context{ByProof: true}, sessions: newSessionCache(1, mempool.Fixed(testSessionBytes))}
+		h := &Handlers{Context: &request.Context{UsesClusterSecret: true}, sessions: newSessionCache(1, mempool.Fixed(testSessionBytes))}
 		h.Permissions[0] = []request.Permission{{Operation: acl.ClusterAction, Resource: acl.Cluster().Type}}
 		partitions := []fetchPartition{{key: fetchKey{partition: 0}}, {key: fetchKey{partition: 1}}}
 		consumer := h.sessions.create(partitions, auth.User("alice"), here, false, &replication.Feed{Follower: noFollower})

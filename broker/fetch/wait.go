@@ -13,14 +13,14 @@ import (
 // tryComplete reads the partitions, and sends the response if there is enough data or the wait time has expired. Otherwise it
 // parks the request.
 func (f *fetch) tryComplete() {
-	if f.tryCompleteLocked() {
+	if f.readOrPark() {
 		f.reply() // safe without f.mu, because any later call sees f.ended and does nothing
 	}
 }
 
-// tryCompleteLocked reads the partitions, and then either parks the request or returns true, in which case the caller must send the
-// response. Despite its name, it locks f.mu itself.
-func (f *fetch) tryCompleteLocked() bool {
+// readOrPark reads the partitions, and then either parks the request or returns true, in which case the caller must send the
+// response. It locks f.mu.
+func (f *fetch) readOrPark() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for !f.ended {

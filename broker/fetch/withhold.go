@@ -18,13 +18,13 @@ import (
 // records, no offsets and no error. The other partitions are served as usual. We cannot leave the partition out, because the Java client
 // would then discard the whole response. See docs/decisions/0018-confirmed-leadership.md.
 
-// searchInterval is how long responses withhold an end before the connection gets errUnconfirmed once. The interval then starts again.
+// leaderLookupInterval is how long responses withhold an end before the connection gets errUnconfirmed once. The interval then starts again.
 //
 // If a broker reaches no other node, either the other nodes are down, or the broker is cut off and has been replaced. It cannot tell
 // which. So its consumers must look for a new leader from time to time, and this is the only error that makes every client do so. With
 // the default settings, the first error comes after the broker's session with the controller has expired. Closing the connection would
 // work too, but programs such as kcat exit when they lose their last connection.
-const searchInterval = 5 * time.Second
+const leaderLookupInterval = 5 * time.Second
 
 // rejectionWait is how long a fetch without records may wait for a rejectionProof, even if the client has asked for a shorter wait.
 const rejectionWait = 2 * time.Second
@@ -79,8 +79,8 @@ func (f *fetch) proofWaits() *proofWaits {
 }
 
 // withhold removes the offsets from a result, so that it says nothing about the end of the partition. reason is the error from
-// [replication.Partition.CheckFetchedEnd] or from checkRejection. withhold returns errUnconfirmed if the client should look for another
-// leader: there is a sign of a successor, or the leadership has been unproven for searchInterval. Otherwise it returns nil.
+// [replication.Partition.CheckFetchedEnd] or from checkBeyondEnd. withhold returns errUnconfirmed if the client should look for another
+// leader: there is a sign of a successor, or the leadership has been unproven for leaderLookupInterval. Otherwise it returns nil.
 func (f *fetch) withhold(p *fetchPartition, res *fetchResult, reason error) error {
 	res.out, res.isAtEnd = emptyResponse(p), false
 	f.setAbortedTransactions(&res.out, nil)
@@ -96,7 +96,7 @@ func (f *fetch) withhold(p *fetchPartition, res *fetchResult, reason error) erro
 	if w.withheldSince.IsZero() {
 		w.withheldSince = time.Now()
 	}
-	if time.Since(w.withheldSince) >= searchInterval {
+	if time.Since(w.withheldSince) >= leaderLookupInterval {
 		return errUnconfirmed
 	}
 	f.lacksProof = true
@@ -104,7 +104,7 @@ func (f *fetch) withhold(p *fetchPartition, res *fetchResult, reason error) erro
 }
 
 // noteWithheld is called for each response to a consumer, unless it is throttled. It resets withheldSince unless the response withholds
-// an end for lack of a proof. A response that carries errUnconfirmed instead thus restarts searchInterval.
+// an end for lack of a proof. A response that carries errUnconfirmed instead thus restarts leaderLookupInterval.
 func (f *fetch) noteWithheld() {
 	w, hasWaited := f.c.ProofWaits.Load().(*proofWaits)
 	if !hasWaited {
@@ -123,13 +123,13 @@ func (p *fetchPartition) isBeyond(l *log.Log) bool {
 	return p.fetchOffset > l.LogEndOffset() || p.lastFetchedEpoch > l.LeaderEpoch()
 }
 
-// checkRejection is called if a consumer's position is beyond the end of the log. It returns nil if the broker may reject that position,
+// checkBeyondEnd is called if a consumer's position is beyond the end of the log. It returns nil if the broker may reject that position,
 // and otherwise the reason to pass to withhold.
 //
 // The position may be valid at a newer leader that this broker does not know of. After a rejection, the consumer would reset its
 // position, and repeat or skip records. So a leader must first confirm its leadership, and a follower needs a lease. While the
-// confirmation is in progress, checkRejection sets res.pending.
-func (f *fetch) checkRejection(partition *replication.Partition, role *replication.Role, res *fetchResult) error {
+// confirmation is in progress, checkBeyondEnd sets res.pending.
+func (f *fetch) checkBeyondEnd(partition *replication.Partition, role *replication.Role, res *fetchResult) error {
 	if role.Leader != f.h.NodeID {
 		if !partition.HasLease(role.LeaderEpoch) {
 			return protocol.ErrNotLeaderOrFollower

@@ -120,7 +120,7 @@ func (h *Handlers) makeInternalTopics(ctx context.Context, r *network.Request, r
 		}
 		_ = h.AuditCreation(r, audit.Succeeded, made) // it fails only for audit.Begun
 	}
-	request.NotCreated(r, unmade)
+	request.RefundAutoCreation(r, unmade)
 	for i := range resp.Status {
 		if s := &resp.Status[i]; s.StatusCode == StreamsMissingInternalTopics && len(faults) > 0 {
 			s.StatusDetail += "; " + strings.Join(faults, " ")

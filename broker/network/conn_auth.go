@@ -18,9 +18,9 @@ import (
 // errNotAuthenticated closes a connection whose client has not authenticated. The reason has been logged before.
 var errNotAuthenticated = errors.New("the client has not authenticated")
 
-// errNothingSaid closes a connection whose client has closed it without sending a byte, as load balancers and monitoring
+// errClosedBeforeHandshake closes a connection whose client has closed it without sending a byte, as load balancers and monitoring
 // do to check that the port is open. As on Apache Kafka this does not count as a failed authentication.
-var errNothingSaid = fmt.Errorf("the client has closed the connection: %w", io.EOF)
+var errClosedBeforeHandshake = fmt.Errorf("the client has closed the connection: %w", io.EOF)
 
 // errLeftQueue ends a login whose connection was closed while it waited for a CPU slot. That is no failed authentication.
 var errLeftQueue = fmt.Errorf("the login has left the queue: %w", net.ErrClosed)
@@ -43,7 +43,7 @@ func (c *Conn) beginAuthentication() error {
 	}
 	if overTLS {
 		state, err := c.handshake(tlsConfig)
-		if errors.Is(err, errNothingSaid) || errors.Is(err, errLeftQueue) {
+		if errors.Is(err, errClosedBeforeHandshake) || errors.Is(err, errLeftQueue) {
 			return err
 		}
 		if err != nil {
@@ -129,7 +129,7 @@ func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) 
 	under.over.Store(true)
 	_ = under.SetDeadline(time.Time{})
 	if !under.heard && (errors.Is(err, io.EOF) || errors.Is(err, platform.ErrConnectionReset)) {
-		err = errNothingSaid
+		err = errClosedBeforeHandshake
 	}
 	return t.ConnectionState(), err
 }
@@ -387,7 +387,7 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 		c.authenticationFailed(auth.Principal{}, c.loginRejection(frame, v))
 	case v.IsFirstChallenge:
 		// The client may now have to hash its password, so it gets a longer timeout.
-		c.startAuthTimer(proofTimeout)
+		c.startAuthTimer(saslExchangeTimeout)
 	case served:
 		// A client that could already send requests has begun a new login. It cannot continue the login before it has read the earlier
 		// responses, so we wait for room before we start the timer.

@@ -28,7 +28,7 @@ type Names struct {
 // the names and messages in the response. So a handler needs Explain only if it encodes the response itself, or knows a better reason. It
 // must call Explain before it responds.
 func (r *Request) Explain(code protocol.ErrorCode, names Names, reason error) {
-	if r.lacksFailure(code, names) {
+	if r.shouldRecordFailure(code, names) {
 		r.Outcome.Failures = append(r.Outcome.Failures, Failure{code, names, reason})
 	}
 }
@@ -40,9 +40,9 @@ func (r *Request) ExplainStatus(code protocol.ErrorCode, names Names, reason err
 	r.Explain(code, names, reason)
 }
 
-// lacksFailure reports whether a failure should be recorded: its code is not NONE, it is not recorded yet, and fewer than maxCodeFailures
+// shouldRecordFailure reports whether a failure should be recorded: its code is not NONE, it is not recorded yet, and fewer than maxCodeFailures
 // failures have the same code.
-func (r *Request) lacksFailure(code protocol.ErrorCode, names Names) bool {
+func (r *Request) shouldRecordFailure(code protocol.ErrorCode, names Names) bool {
 	if code == protocol.None {
 		return false
 	}
@@ -63,7 +63,7 @@ func (f *codeFields) explain(r *Request, v reflect.Value, names Names) {
 	names = f.withNames(r, v, names)
 	for _, field := range f.codes {
 		code := protocol.ErrorCode(v.Field(field.index).Int())
-		if !r.lacksFailure(code, names) {
+		if !r.shouldRecordFailure(code, names) {
 			continue
 		}
 		var reason error

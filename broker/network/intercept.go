@@ -8,7 +8,7 @@ import (
 // The methods of this file let tests make requests fail, see package brokertest. A normal broker does not call them.
 
 // InterceptResponse makes the server call f when the handler responds, instead of sending the response. The request has already taken
-// effect by then. f must not block. f, or work that it starts, must either call SendResponse, or call DropResponse and then give another
+// effect by then. f must not block. f, or work that it starts, must either call SendResponse, or call ClearResponse and then give another
 // response. f is not called if the handler closes the connection.
 func (r *Request) InterceptResponse(f func()) { r.intercept = f }
 
@@ -25,9 +25,9 @@ func (r *Request) runInterceptor() {
 // SendResponse sends the response that was intercepted.
 func (r *Request) SendResponse() { r.Conn.markResponded(r) }
 
-// DropResponse drops the response that was intercepted. The caller must then give the request another response. The server also uses it to
+// ClearResponse drops the response that was intercepted. The caller must then give the request another response. The server also uses it to
 // drop a response for which there is no memory.
-func (r *Request) DropResponse() {
+func (r *Request) ClearResponse() {
 	r.forgetCodes()
 	r.releaseAttachments()
 	clear(r.Attachments)

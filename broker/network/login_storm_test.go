@@ -168,7 +168,7 @@ func TestAllClientsOfALoginStormGetIn(t *testing.T) {
 
 func TestLoginTimeoutsDoNotCountTheBrokersDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		listener := newSlowTLS(t, proofTimeout+time.Second)
+		listener := newSlowTLS(t, saslExchangeTimeout+time.Second)
 		_, pipes := servePipes(t, &correlations{}, listener)
 		var fleet sync.WaitGroup
 		for i := range 4 {

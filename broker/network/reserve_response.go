@@ -126,7 +126,7 @@ func (r *Request) releaseReservation() {
 // dropResponse ends a request because there is no memory for its response of size bytes. If the request is repeatable and its handler is
 // still running, nothing is sent, and dispatch starts the request again. Otherwise the connection is closed after the earlier responses.
 func (r *Request) dropResponse(size int) {
-	r.DropResponse()
+	r.ClearResponse()
 	r.Encoded, r.intercept = nil, nil
 	if r.build != nil && r.build.missingBytes.CompareAndSwap(0, int64(size)) {
 		r.ReplyNothing()

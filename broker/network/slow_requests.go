@@ -70,7 +70,7 @@ func (s *Server) sweepConnections(now int64) {
 	s.mu.Lock()
 	for c := range s.conns {
 		switch {
-		case c.slowRequest.tooSlow(now) && !c.isBehindClient():
+		case c.slowRequest.tooSlow(now) && !c.hasUnreadInput():
 			slow = append(slow, c)
 		case c.stalledFor(now) > stall:
 			stalled = append(stalled, c)
@@ -95,14 +95,14 @@ func (s *Server) sweepConnections(now int64) {
 	}
 }
 
-// isBehindClient reports whether the reading goroutine is still in a read although the socket has bytes for it. If the broker is short of
+// hasUnreadInput reports whether the reading goroutine is still in a read although the socket has bytes for it. If the broker is short of
 // CPU time, a goroutine can wait for seconds before it runs again. The client then looks slow, but is not the cause of the delay. We can
 // see the difference only by asking the kernel.
-func (c *Conn) isBehindClient() bool { return c.isReading.Load() && c.tcp != nil && isReadable(c.tcp) }
+func (c *Conn) hasUnreadInput() bool { return c.isReading.Load() && c.tcp != nil && isReadable(c.tcp) }
 
 // isWaitingForClient reports whether the broker waits at this moment for the client to send more bytes, or to read its responses.
 func (c *Conn) isWaitingForClient() bool {
-	if c.isReading.Load() && !c.isBehindClient() {
+	if c.isReading.Load() && !c.hasUnreadInput() {
 		return true
 	}
 	c.mu.Lock()

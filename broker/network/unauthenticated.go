@@ -54,13 +54,13 @@ type unauthenticatedLimits struct {
 }
 
 // authTimeout is how long a client has for the TLS handshake. It gets the same time again for its first SASL token. Like
-// proofTimeout, it is measured by the loginClock.
+// saslExchangeTimeout, it is measured by the loginClock.
 const authTimeout = 10 * time.Second
 
-// proofTimeout is how long a client has for the rest of a SASL exchange, after the broker's first challenge. A SCRAM client hashes its
+// saslExchangeTimeout is how long a client has for the rest of a SASL exchange, after the broker's first challenge. A SCRAM client hashes its
 // password in that time, which can take a minute if its CPU is limited. After a timeout it would have to begin again, so the timeout is
 // long. The login can still be closed earlier as stalled, if other connections need room.
-const proofTimeout = 2 * time.Minute
+const saslExchangeTimeout = 2 * time.Minute
 
 func newUnauthenticatedClients(concurrency int, memoryBytes int64) *unauthenticatedClients {
 	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: memoryBytes},
@@ -150,7 +150,7 @@ func (u *unauthenticatedClients) nextAdmissionStep(l *Listener, ip netip.Addr) (
 	if all.waited < stalledAge {
 		return awaitPlace, nil
 	}
-	if surplus := all.findOfLargerNetwork(own, now); surplus != nil {
+	if surplus := all.findEvictable(own, now); surplus != nil {
 		return closeOther, surplus
 	}
 	return refuseNow, nil
@@ -183,7 +183,7 @@ func (ls *loginList) findStalled(now time.Time) *Conn {
 		return nil
 	}
 	for c := range ls.unprotected {
-		if c.loginClock.elapsed() >= stalledAge && !c.isBehindClient() {
+		if c.loginClock.elapsed() >= stalledAge && !c.hasUnreadInput() {
 			return c
 		}
 	}
@@ -191,14 +191,14 @@ func (ls *loginList) findStalled(now time.Time) *Conn {
 	return nil
 }
 
-// findOfLargerNetwork returns a connection to close in favor of a new one, or nil. own is the number of unauthenticated connections that
+// findEvictable returns a connection to close in favor of a new one, or nil. own is the number of unauthenticated connections that
 // the new connection's network has already. The result belongs to the network with the most such connections, which must be more than own.
 // Within that network, the oldest unprotected login that has not begun is preferred, so that no work on a handshake is wasted.
 //
 // If that network has only one connection more than own, closing it does not make the distribution more even. We must still allow that, or
 // a flood from thousands of networks, with one connection each, would keep out all other clients. But in this case the closed connection
 // must be at least stalledAge old. Otherwise each new connection could be replaced at once by the next.
-func (ls *loginList) findOfLargerNetwork(own int, now time.Time) (found *Conn) {
+func (ls *loginList) findEvictable(own int, now time.Time) (found *Conn) {
 	most := own
 	for c := range ls.unprotected {
 		places := c.waiting.network.Len()

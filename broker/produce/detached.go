@@ -85,7 +85,7 @@ func (p *produce) appendDetached(checked checkedRequest) {
 	began := &p.c.workBegan
 	p.r.StartWorkClock(began)
 	p.appendAll(checked)
-	client.UseTime(session, clientID, *began)
+	client.ChargeRequestTime(session, clientID, *began)
 }
 
 // copyViews copies the parts of the decoded request that point into the connection's read buffer, because the next request will overwrite

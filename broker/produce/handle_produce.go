@@ -244,7 +244,7 @@ func (p *produce) failPartition(out *protocol.ProduceResponsePartition, err erro
 	}
 	// Name the present leader (KIP-951). We skip that if the request lacked a proof, because this broker's metadata may be outdated.
 	if out.ErrorCode == protocol.ErrNotLeaderOrFollower && p.r.Version >= 10 && p.unproven == nil {
-		p.h.NameLeader(p.r, p.resp.Topics[len(p.resp.Topics)-1].Name, out.Index, &out.CurrentLeader, &p.resp.NodeEndpoints)
+		p.h.AddLeaderHint(p.r, p.resp.Topics[len(p.resp.Topics)-1].Name, out.Index, &out.CurrentLeader, &p.resp.NodeEndpoints)
 	}
 }
 

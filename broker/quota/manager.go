@@ -35,10 +35,10 @@ type Manager struct {
 	began  time.Time
 	limits atomic.Pointer[Limits]
 
-	mu      sync.Mutex
-	sensors map[sensorKey]*sensor
-	places  limit.FairShare[limit.Client] // counts the sensors of each client against MaxSensors; overflow sensors do not count
-	lookMs  int64                         // the earliest time for the next search for idle sensors
+	mu               sync.Mutex
+	sensors          map[sensorKey]*sensor
+	places           limit.FairShare[limit.Client] // counts the sensors of each client against MaxSensors; overflow sensors do not count
+	nextExpiryScanMs int64                         // the earliest time for the next search for idle sensors
 }
 
 type sensorKey struct {
@@ -70,7 +70,7 @@ func NewManager(opts Options) *Manager {
 	opts.ControllerWindowSize = cmp.Or(opts.ControllerWindowSize, time.Second)
 	opts.MaxSensors = cmp.Or(opts.MaxSensors, 10_000)
 	opts.IdleAfter = cmp.Or(opts.IdleAfter, time.Hour)
-	m := &Manager{opts: opts, began: time.Now(), lookMs: math.MinInt64, sensors: map[sensorKey]*sensor{}}
+	m := &Manager{opts: opts, began: time.Now(), nextExpiryScanMs: math.MinInt64, sensors: map[sensorKey]*sensor{}}
 	m.places.Max = opts.MaxSensors
 	m.limits.Store(&Limits{})
 	return m
@@ -97,9 +97,9 @@ func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *senso
 	if s := m.sensors[key]; s != nil {
 		return s
 	}
-	if nowMs := m.elapsedMs(now); len(m.sensors) >= m.opts.MaxSensors && nowMs >= m.lookMs {
+	if nowMs := m.elapsedMs(now); len(m.sensors) >= m.opts.MaxSensors && nowMs >= m.nextExpiryScanMs {
 		m.expireLocked(now)
-		m.lookMs = nowMs + 1000 // otherwise each new client id would trigger a scan of all sensors
+		m.nextExpiryScanMs = nowMs + 1000 // otherwise each new client id would trigger a scan of all sensors
 	}
 	if !m.places.Take(by) {
 		// The client may create no more sensors, so it gets its overflow sensor. Many clients could fill the memory with overflow sensors

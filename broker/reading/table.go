@@ -17,8 +17,8 @@ const (
 	cursorBytes   = 128
 	maxCursors    = 64_000
 	cursorsOfConn = 6
-	// maxTwins limits the number of connections with the same Client.Key, because Find visits all of them.
-	maxTwins = 128
+	// maxConnsPerKey limits the number of connections with the same Client.Key, because Find visits all of them.
+	maxConnsPerKey = 128
 
 	// recentMs is how long a fetch counts as recent. A closed connection stays in the table for that long after its last fetch.
 	// Coordinators call Find only at intervals, and this time covers several of their calls.
@@ -49,7 +49,7 @@ func (t *Table) addCursor(c *Conn, tp protocol.TopicPartition, nowMs int64) *cur
 	defer t.mu.Unlock()
 	most := int(min(maxCursors, t.Memory.Limit()/cursorBytes))
 	lacksMemory := t.cursors >= most || t.principals[c.Principal] >= most/4*3
-	if lacksMemory || (c.cursors == nil && len(t.conns[c.Key]) >= maxTwins) {
+	if lacksMemory || (c.cursors == nil && len(t.conns[c.Key]) >= maxConnsPerKey) {
 		t.fullAtMs.Store(nowMs)
 		return nil
 	}

@@ -95,7 +95,7 @@ func (c *Context) IsBetweenNodes(s *network.Session, key int16) bool {
 // that has proved that it knows the secret may do everything, as Apache Kafka's brokers may by being super users. All
 // other clients are denied ClusterAction, regardless of ACLs.
 func (c *Context) decideByClusterSecret(r *network.Request, op acl.Operation) (d acl.Decision, decided bool) {
-	if !c.ByProof {
+	if !c.UsesClusterSecret {
 		return d, false
 	}
 	// A delegation token does not prove the secret, even if the token's owner is the node principal.

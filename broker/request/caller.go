@@ -35,9 +35,9 @@ func (c *Caller) Client() limit.Client {
 	return limit.ByPrincipal(c.Principal)
 }
 
-// UseTime charges the working time d to the request_percentage quota of the caller's user and the given client id. It returns how long
+// ChargeRequestTime charges the working time d to the request_percentage quota of the caller's user and the given client id. It returns how long
 // the caller must be throttled, which is at most quota.window.size.seconds.
-func (c *Caller) UseTime(clientID string, d time.Duration) time.Duration {
+func (c *Caller) ChargeRequestTime(clientID string, d time.Duration) time.Duration {
 	client := quota.Client{Address: c.Host}
 	return client.Record(c.Context.Quotas, quota.Request, c.Principal.Name, clientID, d.Seconds()*100, time.Now())
 }

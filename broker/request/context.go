@@ -47,12 +47,12 @@ type Context struct {
 	// max.stored.bytes is not set.
 	TenantGrowth atomic.Pointer[tenant.Growth]
 
-	Permissions Permissions // the permissions that each API's handler may check
-	Access      acl.Authorizer
-	ACLs        *acl.StandardAuthorizer // the same authorizer as Access if that uses ACLs, otherwise nil
-	ByProof     bool                    // the nodes recognize each other by a cluster secret; see decideByClusterSecret
-	Audit       *audit.Log              // nil if there is no audit log
-	LogLimiter  audit.LogLimiter        // rate-limits the log lines that clients can cause; see LimitedLogger
+	Permissions       Permissions // the permissions that each API's handler may check
+	Access            acl.Authorizer
+	ACLs              *acl.StandardAuthorizer // the same authorizer as Access if that uses ACLs, otherwise nil
+	UsesClusterSecret bool                    // the nodes recognize each other by a cluster secret; see decideByClusterSecret
+	Audit             *audit.Log              // nil if there is no audit log
+	LogLimiter        audit.LogLimiter        // rate-limits the log lines that clients can cause; see LimitedLogger
 	// PermissionChanges is incremented when the ACLs change, or the groups to which principals belong; see [AccessView].
 	PermissionChanges atomic.Int64
 	// OnDenial is called each time the authorizer denies an action, in the goroutine of the request. It may be nil.

@@ -54,7 +54,7 @@ func TestAuthorizerDecidesWithoutTheCacheOfACLs(t *testing.T) {
 // Traffic between nodes has memory of its own. With a cluster secret, no client may use it, although the authorizer allows everything.
 func TestOnlyTheClusterSecretMakesTrafficOneBetweenNodes(t *testing.T) {
 	c := contextForFetch(acl.AllowAll{}, Permission{acl.ClusterAction, acl.ClusterResource})
-	c.ByProof = true
+	c.UsesClusterSecret = true
 	for session, want := range map[*network.Session]bool{
 		{Principal: NodePrincipal}:                   true,
 		{Principal: NodePrincipal, TokenID: "token"}: false,

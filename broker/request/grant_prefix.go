@@ -87,7 +87,7 @@ func (d *Denial) PrefixAdvice(clientID, earlier string, acls *acl.StandardAuthor
 	if d.Resource.Type == acl.TransactionalIDResource {
 		return d.adviseOnTransactionalIDs(earlier, acls, existing)
 	}
-	return cmp.Or(d.adviseOnStreamsTopics(acls, existing), d.adviseOnStreamsTopic(clientID, acls, existing))
+	return cmp.Or(d.adviseOnStreamsTopics(acls, existing), d.adviseOnSingleStreamsTopic(clientID, acls, existing))
 }
 
 func (d *Denial) adviseOnTransactionalIDs(earlier string, acls *acl.StandardAuthorizer, existing func(acl.Resource) Existing) string {
@@ -159,9 +159,9 @@ func (d *Denial) adviseOnStreamsTopics(acls *acl.StandardAuthorizer, existing fu
 	return ""
 }
 
-// adviseOnStreamsTopic returns the advice for an internal topic of Kafka Streams for which no prefix is safe. It suggests all of
+// adviseOnSingleStreamsTopic returns the advice for an internal topic of Kafka Streams for which no prefix is safe. It suggests all of
 // streamsOperations on that one topic. Otherwise the operator would grant one operation, only to see the next one denied.
-func (d *Denial) adviseOnStreamsTopic(clientID string, acls *acl.StandardAuthorizer, existing func(acl.Resource) Existing) string {
+func (d *Denial) adviseOnSingleStreamsTopic(clientID string, acls *acl.StandardAuthorizer, existing func(acl.Resource) Existing) string {
 	name, match := d.Resource.Name, streamsClient.FindStringSubmatch(clientID)
 	if match == nil || !strings.HasPrefix(name, match[1]+"-") {
 		return ""

@@ -26,9 +26,9 @@ func (c *Context) WhyNotHosted(topic string, n int32) error {
 	return protocol.ErrUnknownTopicOrPartition
 }
 
-// NameLeader adds a leader hint to the response for a client that sent its request to the wrong broker (KIP-951). It stores
+// AddLeaderHint adds a leader hint to the response for a client that sent its request to the wrong broker (KIP-951). It stores
 // the partition's leader in *leader, and appends that broker's address on the client's own listener to *endpoints.
-func (c *Context) NameLeader(r *network.Request, topic string, partition int32, leader **protocol.LeaderIDAndEpoch, endpoints *[]protocol.NodeEndpoint) {
+func (c *Context) AddLeaderHint(r *network.Request, topic string, partition int32, leader **protocol.LeaderIDAndEpoch, endpoints *[]protocol.NodeEndpoint) {
 	image := c.Image()
 	p := image.Partition(protocol.TopicPartition{Topic: topic, Partition: partition})
 	// The image can name this broker as the leader before the controller has told it to create the replica. Give no hint then, because it

@@ -20,10 +20,10 @@ func ChargeQuota(r *network.Request, kind quota.Kind, amount float64) {
 	Throttle(r, c.Usage.Record(c.Context.Quotas, kind, r.Session.Principal.Name, r.ClientID, amount, time.Now()))
 }
 
-// UseTime charges the time since began to the request-time quota (request_percentage). began comes from [network.Request.StartWorkClock],
-// which leaves out the time that the request has spent waiting. The request's response may already have been sent, so UseTime does not
+// ChargeRequestTime charges the time since began to the request-time quota (request_percentage). began comes from [network.Request.StartWorkClock],
+// which leaves out the time that the request has spent waiting. The request's response may already have been sent, so ChargeRequestTime does not
 // throttle the client. [ThrottleMs] does that for the next response on the connection.
-func (c *Client) UseTime(session *network.Session, clientID string, began time.Time) {
+func (c *Client) ChargeRequestTime(session *network.Session, clientID string, began time.Time) {
 	if !c.Context.Quotas.Limits().Any(quota.Request) {
 		return
 	}
@@ -41,7 +41,7 @@ func Throttle(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle
 
 // ThrottleMs returns the throttle time of the response in milliseconds, and stops reading from the connection for that time.
 //
-// It must be called once per request, and before the connection's next request can start. Usually that is when the response is encoded. A
+// It must be called before the connection's next request can start. Usually that is when the response is encoded. A
 // pipelined request, such as Produce, lets the next request start earlier, so it calls ThrottleMs when it begins to wait.
 func ThrottleMs(r *network.Request) int32 {
 	if !r.Exempt && (r.Key != protocol.KeyFetch || r.Throttle == 0) {
@@ -106,8 +106,8 @@ func MayCreate(r *network.Request, partitions int) bool {
 	return ok
 }
 
-// NotCreated refunds what MayCreate charged for topics that were then not created.
-func NotCreated(r *network.Request, partitions int) {
+// RefundAutoCreation refunds what MayCreate charged for topics that were then not created.
+func RefundAutoCreation(r *network.Request, partitions int) {
 	c := ClientOf(r)
 	if partitions > 0 && c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
 		c.Usage.Record(c.Context.Quotas, quota.ControllerMutation, r.Session.Principal.Name, r.ClientID, -float64(partitions), time.Now())

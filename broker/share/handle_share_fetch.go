@@ -413,7 +413,7 @@ func (h *Handlers) leaderAndEndpoint(r *network.Request, topic protocol.UUID, pa
 	var leader *protocol.LeaderIDAndEpoch
 	var endpoints []protocol.NodeEndpoint
 	if t := h.Image().TopicByID(topic); t != nil {
-		h.NameLeader(r, t.Name, partition, &leader, &endpoints)
+		h.AddLeaderHint(r, t.Name, partition, &leader, &endpoints)
 	}
 	switch {
 	case leader == nil || leader.LeaderID == h.NodeID:

@@ -71,7 +71,7 @@ func (r failureReviewer) isAllowed(a *acl.Action) bool {
 	}
 	isOrdinaryTopic := a.Resource.Type == acl.TopicResource && !r.IsProtected(a.Resource.Name)
 	switch {
-	case a.Operation == acl.ClusterAction && r.ByProof:
+	case a.Operation == acl.ClusterAction && r.UsesClusterSecret:
 		return false
 	case may(a.Operation, a.Resource):
 		return true

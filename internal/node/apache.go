@@ -38,13 +38,13 @@ type apacheControllers struct {
 const findOutTimeout = 5 * time.Second
 
 // detectApacheControllers finds out whether the configured controllers run Apache Kafka or Barnabas. The same server.properties is valid
-// for both kinds of cluster, so it has to ask the controllers, for as long as asking says. It returns nil if they
+// for both kinds of cluster, so it has to ask the controllers, for as long as mode says. It returns nil if they
 // are Barnabas nodes. It also returns nil, without asking, if the configuration rules out Apache's controllers.
 //
 // The controllers may be in the middle of their replacement, which can still be undone. So detectApacheControllers does not count a
 // Barnabas that waits for the others. The result moved is true if this broker last ran under Apache Kafka's controllers, as
 // the metadata directory shows, and Barnabas has replaced them since.
-func detectApacheControllers(ctx context.Context, opts Options, metadataDir string, asking Asking) (_ *apacheControllers, moved bool, _ error) {
+func detectApacheControllers(ctx context.Context, opts Options, metadataDir string, mode ProbeMode) (_ *apacheControllers, moved bool, _ error) {
 	c, logger := opts.Config, opts.Logger
 	m := &c.Broker().Metadata
 	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret
@@ -54,7 +54,7 @@ func detectApacheControllers(ctx context.Context, opts Options, metadataDir stri
 	if err != nil {
 		return nil, false, err
 	}
-	if asking == AskNever {
+	if mode == ProbeNever {
 		return nil, false, fmt.Errorf("%w: none was asked", errNoControllerResponds)
 	}
 	found := &apacheControllers{dialer: dialer, nodeID: nodeID(opts.Env.FS, c.Broker())}
@@ -85,7 +85,7 @@ func detectApacheControllers(ctx context.Context, opts Options, metadataDir stri
 			failures = append(failures, fmt.Errorf("%s: %w", address, err))
 		}
 		unacknowledged := fmt.Errorf("%w: %w", errNoControllerResponds, errors.Join(failures...))
-		if asking == AskOnce {
+		if mode == ProbeOnce {
 			return nil, false, unacknowledged
 		}
 		if time.Since(warned) > 5*time.Second {

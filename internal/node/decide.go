@@ -20,15 +20,15 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Asking sets how long [Decide] tries to detect whether the controllers run Barnabas or Apache Kafka. Decide contacts the controllers only
+// ProbeMode sets how long [Decide] tries to detect whether the controllers run Barnabas or Apache Kafka. Decide contacts the controllers only
 // if neither the configuration nor the data directories show that.
-type Asking int
+type ProbeMode int
 
-// The ways to ask.
+// The probe modes.
 const (
-	AskNever Asking = iota
-	AskOnce
-	AskUntilResponse // or until the context ends
+	ProbeNever ProbeMode = iota
+	ProbeOnce
+	ProbeUntilResponse // or until the context ends
 )
 
 // Rejection is a reason why a node does not start.
@@ -62,8 +62,8 @@ type Decisions struct {
 
 // Decide returns the decisions with which [Open] begins. It only reads, so it may be called while the node runs. Of opts it
 // uses Config, Extensions, Import, Env and Logger.
-func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
-	d := decideWithoutKeys(ctx, opts, asking, true)
+func Decide(ctx context.Context, opts Options, mode ProbeMode) *Decisions {
+	d := decideWithoutKeys(ctx, opts, mode, true)
 	var err error
 	d.operatorKeys, err = readOperatorKeys(ctx, opts.Config, d.Store)
 	d.reject("encryption", err)
@@ -74,7 +74,7 @@ func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 
 // decideWithoutKeys is Decide, except that it does not load the operator's encryption keys. Loading them can run an external command,
 // which must not happen each time a running node checks its files again. It reads barnabas.apply.files only if readsDeclared is true.
-func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDeclared bool) *Decisions {
+func decideWithoutKeys(ctx context.Context, opts Options, mode ProbeMode, readsDeclared bool) *Decisions {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -99,10 +99,10 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 	d.reject("storage", log.CheckDirs(opts.Env.FS, b.LogDirs, d.NodeID))
 	d.reject("security", opts.Config.CheckSecrets())
 	d.reject("security", d.checkProtection(opts.Env.FS, opts.Config))
-	if len(d.Rejections) > 0 && asking == AskUntilResponse {
-		asking = AskNever // no response could make the node start
+	if len(d.Rejections) > 0 && mode == ProbeUntilResponse {
+		mode = ProbeNever // no response could make the node start
 	}
-	d.chooseStore(ctx, opts, asking)
+	d.chooseStore(ctx, opts, mode)
 	d.ObjectStore, err = openObjectStore(opts, d.Store)
 	d.reject("storage", err)
 	return d
@@ -129,7 +129,7 @@ func (d *Decisions) err() error {
 }
 
 // chooseStore decides which metadata store the node uses, and rejects data directories that belong to another kind.
-func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking) {
+func (d *Decisions) chooseStore(ctx context.Context, opts Options, mode ProbeMode) {
 	c, fsys := opts.Config, opts.Env.FS
 	b := c.Broker()
 	if b.ZooKeeper.Connect != "" && !hasLeftZooKeeper(fsys, c) {
@@ -151,7 +151,7 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 	}
 	moved := false // the controllers were replaced while this broker was down
 	if !hasStore(fsys, d.metadataDir) || awaitsControllerMigration(fsys, b, d.metadataDir) {
-		d.apache, moved, err = detectApacheControllers(ctx, opts, d.metadataDir, asking)
+		d.apache, moved, err = detectApacheControllers(ctx, opts, d.metadataDir, mode)
 	}
 	switch {
 	case errors.Is(err, errNoControllerResponds):

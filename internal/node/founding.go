@@ -71,7 +71,7 @@ func setInitialVoters(options *raftstore.Options, b *config.Broker, dir string) 
 	case p.InitialControllers == "":
 		return nil
 	case p.InitialControllers == NoInitialControllers, b.Metadata.NoController:
-		options.NeverFounds = true
+		options.JoinOnly = true
 		return nil
 	case p.InitialControllers == Standalone:
 		options.InitialVoters = []raftstore.Voter{{NodeID: options.NodeID, Address: options.Address}}
@@ -81,7 +81,7 @@ func setInitialVoters(options *raftstore.Options, b *config.Broker, dir string) 
 		}
 	}
 	own := slices.IndexFunc(options.InitialVoters, func(v raftstore.Voter) bool { return v.NodeID == options.NodeID })
-	options.NeverFounds = own < 0
+	options.JoinOnly = own < 0
 	if l := controllerListener(b); l != nil && own >= 0 {
 		options.Votes = true
 		options.Address = options.InitialVoters[own].Address

@@ -159,7 +159,7 @@ func TestDamagedPositionStopsTheStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		var d Decisions
-		d.chooseStore(t.Context(), Options{Env: env.Env{FS: env.OS{}}, Config: broker}, AskNever)
+		d.chooseStore(t.Context(), Options{Env: env.Env{FS: env.OS{}}, Config: broker}, ProbeNever)
 		if err := d.err(); err == nil || !strings.Contains(err.Error(), path) {
 			t.Fatalf("%q: %v", content, err)
 		}

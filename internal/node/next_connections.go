@@ -145,7 +145,7 @@ func (n *Node) newTrialLogin(next *config.Config) peerCheck {
 		switch {
 		case !errors.Is(err, kerr.ClusterAuthorizationFailed):
 			return nil
-		case n.broker.ByProof && secret == nil: // then no ACL and no entry of super.users would help
+		case n.broker.UsesClusterSecret && secret == nil: // then no ACL and no entry of super.users would help
 			return fmt.Errorf("broker %d accepts only brokers that prove barnabas.cluster.secret, so all must stop for this change", peer.ID)
 		}
 		return fmt.Errorf("its principal at listener %s is not in super.users of broker %d, and lacks ClusterAction", l.Name, peer.ID)

@@ -135,7 +135,7 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 	isStream := func(path string) bool { return slices.Contains(s.streams, path) }
 
 	opts := Options{Config: c, Extensions: s.node.opts.Extensions, Import: s.node.opts.Import, Env: s.node.opts.Env}
-	decided := decideWithoutKeys(ctx, opts, AskNever, !slices.ContainsFunc(b.ApplyFiles, isStream))
+	decided := decideWithoutKeys(ctx, opts, ProbeNever, !slices.ContainsFunc(b.ApplyFiles, isStream))
 	for _, r := range decided.Rejections {
 		if r.Area == "apply" || r.Area == "controllers" {
 			r.Err = withoutContent(r.Err)

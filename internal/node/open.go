@@ -63,7 +63,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 			return nil, err
 		}
 	}
-	decided := Decide(ctx, opts, AskUntilResponse)
+	decided := Decide(ctx, opts, ProbeUntilResponse)
 	if err := decided.err(); err != nil {
 		return nil, err // nothing has been written yet
 	}

@@ -48,7 +48,7 @@ func (n *Node) openServices() {
 		Image:            b.Image,
 		Config:           b.Config,
 		Authorizer:       b.Access,
-		HasClusterSecret: b.ByProof,
+		HasClusterSecret: b.UsesClusterSecret,
 		TrafficByTopic:   b.Replicas.TrafficByTopic,
 		Lags:             n.broker.EachLag,
 		IsLoadingGroups:  func() bool { return b.Parts().Groups.Stats().PartitionsLoading > 0 },

@@ -98,7 +98,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	if err := setInitialVoters(&options, b, filepath.Dir(dir)); err != nil {
 		return err
 	}
-	needsOthers := options.NeverFounds || len(options.InitialVoters) > 1
+	needsOthers := options.JoinOnly || len(options.InitialVoters) > 1
 	isAlone := !needsOthers && (n.cluster == nil || n.cluster.onlyVoter)
 	if isAlone && !raftstore.Exists(fsys, dir) && !hasLeftZooKeeper(fsys, c) {
 		if _, err := initial(); err != nil {

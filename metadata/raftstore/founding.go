@@ -48,7 +48,7 @@ type foundingDecision struct {
 // returns nil if another node will found the cluster, or if one already exists.
 func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 	hasLowerVoter := slices.ContainsFunc(s.initialVoters(), func(v Voter) bool { return v.NodeID >= 0 && v.NodeID < s.opts.NodeID })
-	if s.opts.NeverFounds || (hasLowerVoter && s.inherited == nil) {
+	if s.opts.JoinOnly || (hasLowerVoter && s.inherited == nil) {
 		return nil, nil
 	}
 	if s.isStandalone.Load() {

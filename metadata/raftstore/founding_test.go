@@ -79,7 +79,7 @@ func TestEmptiedMemberJoinsThroughTheVoterThatCallsIt(t *testing.T) {
 	}
 	stopLeader(t, stores[0], stores[1:]...)
 	empty := onEmptyDisks(t, opts[:1])
-	empty[0].NeverFounds = true
+	empty[0].JoinOnly = true
 	awaitVoters(t, 3, openAll(t, network, empty)...)
 }
 
@@ -142,7 +142,7 @@ func TestStandaloneNodesThatKnowEachOtherFoundOneCluster(t *testing.T) {
 func TestNodeWithoutPermissionFoundsNoCluster(t *testing.T) {
 	network := &memoryNetwork{}
 	joining := clusterOptions(t, network, 1)[0]
-	joining.NeverFounds = true
+	joining.JoinOnly = true
 	for _, o := range []Options{joining, behindOneName(t, network)[1]} {
 		node := network.node(o.Address)
 		defer node.Close()

@@ -75,8 +75,8 @@ type Options struct {
 	// InitialVoters are the voters that bootstrap a new cluster. The default is Voters. If InitialVoters is set, a node with an empty
 	// store also asks Voters whether a cluster exists already, but does not wait for their responses.
 	InitialVoters []Voter
-	// NeverFounds keeps a node with an empty store from creating a new cluster. The node waits until it can join an existing one.
-	NeverFounds bool
+	// JoinOnly keeps a node with an empty store from creating a new cluster. The node waits until it can join an existing one.
+	JoinOnly bool
 	// Resolve returns at least one address for Network.Dial: the given one, or name/IP:port for each of several machines that
 	// share its host name. It may be nil.
 	Resolve func(ctx context.Context, address string) []string

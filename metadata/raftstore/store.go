@@ -294,7 +294,7 @@ func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, sn
 	if len(s.opts.Founders) > 0 {
 		return true, s.foundTogether(snapshots)
 	}
-	needsOthers := s.opts.NeverFounds || len(s.opts.InitialVoters) > 1
+	needsOthers := s.opts.JoinOnly || len(s.opts.InitialVoters) > 1
 	if s.links == nil && needsOthers {
 		return false, errors.New("the directory was formatted for a cluster with other controllers, but the configuration names none. " + foundingAdvice)
 	}

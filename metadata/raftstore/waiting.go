@@ -73,7 +73,7 @@ func (s *Store) logWhyNotJoined() {
 // waitingAdvice says what the operator can do while this node knows no leader.
 func (s *Store) waitingAdvice() string {
 	isNew := s.log.IsEmpty() && !s.log.Rejoins()
-	if s.opts.NeverFounds && isNew {
+	if s.opts.JoinOnly && isNew {
 		return "this node was formatted to join a cluster: name the other controllers in its configuration, and start them. " + foundingAdvice
 	}
 	if !s.log.Rejoins() || !s.log.IsEmpty() {

@@ -116,9 +116,9 @@ func (x *examination) checkConfiguration() {
 
 // reportStartDecisions reports the decisions of a start.
 func (x *examination) reportStartDecisions(ctx context.Context) {
-	asking := node.AskOnce
+	asking := node.ProbeOnce
 	if x.o.Offline {
-		asking = node.AskNever
+		asking = node.ProbeNever
 	}
 	x.start = node.Decide(ctx, node.Options{Config: x.c, Extensions: extensions.All{}, Import: x.o.Import}, asking)
 	for _, r := range x.start.Rejections {

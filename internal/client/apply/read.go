@@ -254,9 +254,9 @@ func (r *reader) withoutUnits(values Values) Values {
 	return values
 }
 
-// isOperational reports whether a setting is managed by the brokers, or by the commands that move replicas, as replication throttles are.
+// isManagedByBrokers reports whether a setting is managed by the brokers, or by the commands that move replicas, as replication throttles are.
 // Files may not declare such a setting, and it is left out when the state of the cluster is read.
-func isOperational(key string) bool {
+func isManagedByBrokers(key string) bool {
 	return key == metadata.DrainedBrokersKey || metadata.IsNodeState(key) || strings.Contains(key, ".replication.throttled.")
 }
 
@@ -269,7 +269,7 @@ func (r *reader) addSetting(key string, v Value) {
 		r.problems.Add(v.At, "brokers have no setting %s", key)
 	case k.Sensitive():
 		r.problems.Add(v.At, "%s is a secret, which does not belong in this file; use barnabas config set", key)
-	case isOperational(key):
+	case isManagedByBrokers(key):
 		r.problems.Add(v.At, "%s cannot be declared: brokers and their commands change it", key)
 	case r.isFirst(v.At, "setting "+key):
 		r.Settings[key] = v
@@ -278,7 +278,7 @@ func (r *reader) addSetting(key string, v Value) {
 
 func (r *reader) addTopic(t Topic) {
 	for key, v := range r.withoutUnits(t.Config) {
-		if isOperational(key) {
+		if isManagedByBrokers(key) {
 			r.problems.Add(v.At, "%s cannot be declared: brokers and their commands change it", key)
 		}
 		if k := config.LookupBroker(key); k != nil && k.Sensitive() { // a plan would print the value

@@ -208,7 +208,7 @@ func (s *State) readTopics(ctx context.Context, a *ops.Admin, isWanted func(stri
 				if t == nil || c.Value == nil {
 					continue
 				}
-				if (c.Source == kmsg.ConfigSourceDynamicTopicConfig && !isOperational(c.Name)) || isEncryption(c.Name, *c.Value) {
+				if (c.Source == kmsg.ConfigSourceDynamicTopicConfig && !isManagedByBrokers(c.Name)) || isEncryption(c.Name, *c.Value) {
 					t.Config[c.Name] = *c.Value
 				}
 				if ops.IsRetentionKey(c.Name) {
@@ -242,7 +242,7 @@ func (s *State) readSettings(ctx context.Context, a *ops.Admin) error {
 	resources, err := describeConfigs(ctx, a, kmsg.ConfigResourceTypeBroker, []string{""})
 	for _, r := range resources {
 		for _, c := range r.Configs {
-			if c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig && !isOperational(c.Name) {
+			if c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig && !isManagedByBrokers(c.Name) {
 				s.Settings[c.Name] = c.Value
 			}
 		}

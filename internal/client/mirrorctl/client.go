@@ -36,8 +36,8 @@ type Client struct {
 	command *metadata.MirrorCommand
 }
 
-// ErrOvertaken ends a command whose mirror another command has changed.
-var ErrOvertaken = errors.New("another command has changed the mirror since this one began: see `barnabas mirror describe`")
+// ErrConcurrentChange ends a command whose mirror another command has changed.
+var ErrConcurrentChange = errors.New("another command has changed the mirror since this one began: see `barnabas mirror describe`")
 
 var errCoordinatorMissing = errors.New("a partition of __consumer_offsets has no leader, or is being loaded")
 
@@ -61,7 +61,7 @@ func (c *Client) checkNotOvertaken(m metadata.Mirror) error {
 		c.command.Version = m.LastCommand.Version
 	}
 	if c.command.IsOvertaken(m.LastCommand) {
-		return finalError{ErrOvertaken}
+		return finalError{ErrConcurrentChange}
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func (c *Client) sendBound(ctx context.Context, command Command) error {
 	if err == nil {
 		return nil
 	}
-	if _, listErr := c.list(ctx, nil); errors.Is(listErr, ErrOvertaken) {
+	if _, listErr := c.list(ctx, nil); errors.Is(listErr, ErrConcurrentChange) {
 		return listErr
 	}
 	return err

@@ -7,7 +7,7 @@
 //
 // A command consists of several steps. Each step can be repeated, so an interrupted command can simply be run again. Each step also names
 // the version of the topics' state on which it is based, so two commands cannot mix their steps. If another command has changed the mirror
-// since this one began, this one fails with [ErrOvertaken]; see [metadata.MirrorCommand].
+// since this one began, this one fails with [ErrConcurrentChange]; see [metadata.MirrorCommand].
 package mirrorctl
 
 import (

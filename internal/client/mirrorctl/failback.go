@@ -132,7 +132,7 @@ func (c *Client) Undo(ctx context.Context, o FailbackOptions) (mirrorapi.Report,
 		notes, err = c.checkGroupsFollow(ctx, o.Selection, began)
 		return err
 	})
-	if errors.Is(err, ErrOvertaken) {
+	if errors.Is(err, ErrConcurrentChange) {
 		return r, err
 	}
 	if err != nil {

@@ -406,7 +406,7 @@ func (c *Client) finishSwitch(ctx context.Context, o SwitchOptions, isPlanned bo
 		}
 		return checkAllWritable(r)
 	})
-	if waiting := len(r.In(metadata.MirrorSwitching)); err != nil && waiting > 0 && !errors.Is(err, ErrOvertaken) {
+	if waiting := len(r.In(metadata.MirrorSwitching)); err != nil && waiting > 0 && !errors.Is(err, ErrConcurrentChange) {
 		err = fmt.Errorf("%d of %d topics are not writable yet; run the command again, or `barnabas mirror undo`: %w",
 			waiting, len(r.TopicStates), err)
 	}

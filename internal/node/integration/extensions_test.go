@@ -20,7 +20,7 @@ func TestSettingsOfMissingExtensionsAreRejected(t *testing.T) {
 		if _, err := node.Open(t.Context(), node.Options{Config: c}); !strings.Contains(fmt.Sprint(err), "brokertest/full") {
 			t.Errorf("%s: %v", setting, err)
 		}
-		if d := node.Decide(t.Context(), node.Options{Config: c, Extensions: extensions.All{}}, node.AskNever); len(d.Rejections) > 0 {
+		if d := node.Decide(t.Context(), node.Options{Config: c, Extensions: extensions.All{}}, node.ProbeNever); len(d.Rejections) > 0 {
 			t.Errorf("%s with the extensions: %v", setting, d.Rejections)
 		}
 	}

@@ -29,7 +29,7 @@ func TestStrictProfileRejectsWeakKeyFiles(t *testing.T) {
 	want := func(text string) {
 		t.Helper()
 		rejections := func(more ...string) string {
-			return fmt.Sprint(node.Decide(t.Context(), node.Options{Config: n.config(more...), Extensions: extensions.All{}}, node.AskNever).Rejections)
+			return fmt.Sprint(node.Decide(t.Context(), node.Options{Config: n.config(more...), Extensions: extensions.All{}}, node.ProbeNever).Rejections)
 		}
 		weaknesses := orPanic(adminapi.SecurityFacts.Call(t.Context(), client.SeedBrokers()[0], adminapi.None{})).Weaknesses
 		for _, got := range []string{rejections(), fmt.Sprint(weaknesses)} {

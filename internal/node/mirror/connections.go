@@ -17,8 +17,8 @@ const (
 	minConnectionRate = 200_000
 	// idleLimit is the time without a backlog after which the number of connections falls by one step.
 	idleLimit = 5 * time.Minute
-	// backlogMemory is how long a full response counts as a backlog. It is longer than a response takes.
-	backlogMemory = 3 * responseDuration
+	// backlogWindow is how long a full response counts as a backlog. It is longer than a response takes.
+	backlogWindow = 3 * responseDuration
 )
 
 // meter counts for the fetchers of one broker of the source. It is safe for concurrent use.
@@ -40,7 +40,7 @@ type sample struct {
 func (m *meter) takeSample(since, now time.Time) sample {
 	duration := now.Sub(since)
 	return sample{duration: duration, rate: float64(m.bytes.Swap(0)) / duration.Seconds(),
-		hasBacklog: now.Sub(time.Unix(0, m.backlogAtNs.Load())) < backlogMemory}
+		hasBacklog: now.Sub(time.Unix(0, m.backlogAtNs.Load())) < backlogWindow}
 }
 
 // connectionCount chooses the number of connections to one broker: 1, 4, 16 or 32. The zero value has one.
@@ -72,9 +72,9 @@ func (c *connectionCount) observe(s sample) (hasChanged bool) {
 	// A partition uses one connection, so more connections than partitions cannot help. Neither can they while the rate
 	// limit is what holds the copy back.
 	hasRoom := c.get() < min(s.partitions, maxConnections)
-	hasPaid := s.rate >= 1.5*c.rateBefore && s.rate >= float64(c.get()*minConnectionRate)
+	rateHasRisen := s.rate >= 1.5*c.rateBefore && s.rate >= float64(c.get()*minConnectionRate)
 	isThrottled := s.limit > 0 && s.rate >= 0.7*s.limit
-	if !hasRoom || !hasPaid || isThrottled {
+	if !hasRoom || !rateHasRisen || isThrottled {
 		return false
 	}
 	c.steps++
@@ -117,8 +117,8 @@ func newFetchSize() fetchSize { return fetchSize{firstResponseBytes, firstRespon
 // observe sets next from the last response. connections share maxBytesInFlight.
 func (s *fetchSize) observe(a response, connections int) {
 	// A response that is neither full nor slow has mostly waited for records, and says nothing of the link.
-	isMeasure := a.isFull || (a.bytes >= minResponseBytes && a.took > responseDuration)
-	if isMeasure {
+	measuresLink := a.isFull || (a.bytes >= minResponseBytes && a.took > responseDuration)
+	if measuresLink {
 		// The time includes the round trip, so a small response underrates the link. The next one is larger, and measures
 		// it better.
 		carried := float64(a.bytes) * responseDuration.Seconds() / max(a.took.Seconds(), 0.001)

@@ -80,7 +80,7 @@ func TestWaitingUndoDoesNotTakeALaterFailoverBack(t *testing.T) {
 			err := finish()
 			equal(t, "read-only", target.topic("orders").IsMirror(), false)
 			equal(t, "end", target.endOf("orders"), 2)
-			equal(t, "overtaken", errors.Is(err, mirrorctl.ErrOvertaken), true)
+			equal(t, "overtaken", errors.Is(err, mirrorctl.ErrConcurrentChange), true)
 		})
 	}
 }
@@ -95,7 +95,7 @@ func TestWaitingFailoverDoesNotCloseAMirrorThatCopiesAgain(t *testing.T) {
 				return err
 			})
 			target.run("mirror undo m -x")
-			equal(t, "overtaken", errors.Is(finish(), mirrorctl.ErrOvertaken), true)
+			equal(t, "overtaken", errors.Is(finish(), mirrorctl.ErrConcurrentChange), true)
 			equal(t, "state", target.topic("orders").Mirror.State, metadata.Mirroring)
 			source.run("topic create invoices")
 			target.awaitEnd("invoices", 0)

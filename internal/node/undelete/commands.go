@@ -160,7 +160,7 @@ func (s *Service) undeleteTopic(ctx context.Context, may adminapi.Filter, in adm
 	}
 	plan.AbortsTransactions = command.MayLackRecords || d.HasMarker(metadata.AnyProducer)
 	if command.MayLackRecords && !in.ValidateOnly {
-		if err := s.lowerAllGroups(ctx, command, plan.ShortenedEnds(in.ID)); err != nil {
+		if err := s.clampGroupOffsets(ctx, command, plan.ShortenedEnds(in.ID)); err != nil {
 			return plan, err
 		}
 	}

@@ -15,13 +15,13 @@ import (
 // lowerTries is how often an undelete asks the coordinators. They may be loading, or still be moving the offsets of the deleted topic.
 const lowerTries = 3
 
-// lowerAllGroups asks all coordinators to move committed offsets that lie beyond the end of a restored log back to that end. Otherwise the
+// clampGroupOffsets asks all coordinators to move committed offsets that lie beyond the end of a restored log back to that end. Otherwise the
 // groups would skip the new records that get these offsets.
 //
 // If the undelete failed afterwards, and a later one recovered more records, the groups would process those records twice. So
-// lowerAllGroups first checks that the controller would accept the command, and sends an empty request to see that all coordinators
+// clampGroupOffsets first checks that the controller would accept the command, and sends an empty request to see that all coordinators
 // respond.
-func (s *Service) lowerAllGroups(ctx context.Context, command metadata.UndeleteTopic, ends adminapi.LogEnds) error {
+func (s *Service) clampGroupOffsets(ctx context.Context, command metadata.UndeleteTopic, ends adminapi.LogEnds) error {
 	command.ValidateOnly = true
 	if err := s.Store.UndeleteTopic(ctx, command); err != nil {
 		return err

@@ -10,8 +10,8 @@ import (
 // Type returns the type of the JSON in the style Readable.
 func (s *Schema) Type() document.Type { return s.root }
 
-// Meaning implements [document.Type].
-func (n *node) Meaning() document.Meaning {
+// LogicalType implements [document.Type].
+func (n *node) LogicalType() document.LogicalType {
 	switch t := n.logical.(type) {
 	case uuidType:
 		return document.UUID

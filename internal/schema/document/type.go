@@ -2,7 +2,7 @@ package document
 
 // Type says what a schema knows about a decoded value beyond its JSON. It is nil where the schema knows nothing.
 type Type interface {
-	Meaning() Meaning
+	LogicalType() LogicalType
 	// Member returns the type of a field, of a map's entry, of a union's branch, or of a list's element with this index.
 	// jsonName differs from name if the schema has another name for a field than the JSON.
 	Member(name string) (_ Type, jsonName string)
@@ -14,16 +14,16 @@ type Numbered interface {
 	Number(symbol string) (int64, bool)
 }
 
-// Meaning is the logical type of a value, which its JSON does not show. For example, a JSON string can be plain text, a UUID or a
-// timestamp. Meaning also implements [Type], for values that have no members.
-type Meaning uint8
+// LogicalType is the logical type of a value, which its JSON does not show. For example, a JSON string can be plain text, a UUID or a
+// timestamp. LogicalType also implements [Type], for values that have no members.
+type LogicalType uint8
 
 // The order matters: Timestamp and all constants after it are times or durations.
 const (
-	Plain  Meaning = iota
-	Union          // an object whose only field names the branch
-	Any            // Protobuf's Any: an object whose field @type names its type; pass that name to Type.Member
-	Base64         // bytes
+	Plain  LogicalType = iota
+	Union              // an object whose only field names the branch
+	Any                // Protobuf's Any: an object whose field @type names its type; pass that name to Type.Member
+	Base64             // bytes
 	UUID
 	Enum // the name of a symbol; see [Numbered]
 	Timestamp
@@ -34,8 +34,8 @@ const (
 	AvroDuration // months, days and milliseconds in 12 bytes
 )
 
-// Meaning implements [Type].
-func (m Meaning) Meaning() Meaning { return m }
+// LogicalType implements [Type].
+func (m LogicalType) LogicalType() LogicalType { return m }
 
 // Member implements [Type].
-func (Meaning) Member(name string) (Type, string) { return nil, name }
+func (LogicalType) Member(name string) (Type, string) { return nil, name }

@@ -46,7 +46,7 @@ type node struct {
 	hasDefault      bool
 	isOnlyReference bool // the one schema in the field all is its only condition
 
-	format document.Meaning // no condition
+	format document.LogicalType // no condition
 
 	types     typeSet         // never empty
 	enum      map[string]bool // the values that enum or const allows, as JSON with sorted keys

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
-var meaningsByFormat = map[string]document.Meaning{"date-time": document.Timestamp, "date": document.LocalTimestamp,
+var meaningsByFormat = map[string]document.LogicalType{"date-time": document.Timestamp, "date": document.LocalTimestamp,
 	"time": document.TimeOfDay, "duration": document.Duration, "uuid": document.UUID}
 
 // Type returns what the keyword format says about data. It does not follow patternProperties.
@@ -30,8 +30,8 @@ func (c candidates) with(nodes ...*node) candidates {
 	return c
 }
 
-// Meaning implements [document.Type]. A value with two possible formats is plain.
-func (c candidates) Meaning() (meaning document.Meaning) {
+// LogicalType implements [document.Type]. A value with two possible formats is plain.
+func (c candidates) LogicalType() (meaning document.LogicalType) {
 	for _, n := range c {
 		meaning = cmp.Or(meaning, n.format)
 		if n.format != document.Plain && n.format != meaning {

@@ -27,8 +27,8 @@ type messageType struct {
 	types   *protoregistry.Types
 }
 
-// Meaning implements [document.Type].
-func (t messageType) Meaning() document.Meaning {
+// LogicalType implements [document.Type].
+func (t messageType) LogicalType() document.LogicalType {
 	switch t.message.FullName() {
 	case "google.protobuf.Timestamp":
 		return document.Timestamp
@@ -46,10 +46,10 @@ func (t messageType) Meaning() document.Meaning {
 func (t messageType) Member(name string) (document.Type, string) {
 	// If an Any contains a well-known type such as Timestamp, its JSON puts the content into a field named "value". That field has the
 	// well-known type itself.
-	if t.Meaning() != document.Plain && name == "value" {
+	if t.LogicalType() != document.Plain && name == "value" {
 		return t, name
 	}
-	if t.Meaning() == document.Any {
+	if t.LogicalType() == document.Any {
 		if inner, err := t.types.FindMessageByURL(name); err == nil {
 			return messageType{inner.Descriptor(), t.types}, name
 		}
@@ -86,8 +86,8 @@ func (t messageType) typeOfField(fd protoreflect.FieldDescriptor) document.Type 
 
 type enumType struct{ enum protoreflect.EnumDescriptor }
 
-// Meaning implements [document.Type].
-func (enumType) Meaning() document.Meaning { return document.Enum }
+// LogicalType implements [document.Type].
+func (enumType) LogicalType() document.LogicalType { return document.Enum }
 
 // Member implements [document.Type].
 func (enumType) Member(name string) (document.Type, string) { return nil, name }
@@ -104,8 +104,8 @@ func (t enumType) Number(symbol string) (int64, bool) {
 // collectionType is a list or a map.
 type collectionType struct{ element document.Type }
 
-// Meaning implements [document.Type].
-func (collectionType) Meaning() document.Meaning { return document.Plain }
+// LogicalType implements [document.Type].
+func (collectionType) LogicalType() document.LogicalType { return document.Plain }
 
 // Member implements [document.Type].
 func (t collectionType) Member(name string) (document.Type, string) { return t.element, name }

@@ -45,7 +45,7 @@ func (e *Evaluator) compareTimes(a, b value) (order int, _ error) {
 }
 
 // timeOf returns a time of day or a duration as that much time after the start of 1970.
-func (e *Evaluator) timeOf(v value, as document.Meaning) (at time.Time, problem error) {
+func (e *Evaluator) timeOf(v value, as document.LogicalType) (at time.Time, problem error) {
 	var ok, hasZone bool
 	switch {
 	case as >= document.Duration:
@@ -123,7 +123,7 @@ var isoDuration = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // parseDuration reads the notations of Go, which includes that of Protobuf, of ISO 8601, and of Avro. A day has 24 hours.
-func parseDuration(data []byte, as document.Meaning) (time.Duration, bool) {
+func parseDuration(data []byte, as document.LogicalType) (time.Duration, bool) {
 	if len(data) > maxTimeBytes {
 		return 0, false
 	}

@@ -27,7 +27,7 @@ const (
 // value is a view into a record, or the result of an operation.
 type value struct {
 	kind    kind
-	meaning document.Meaning
+	meaning document.LogicalType
 	text    []byte        // the content of a text; otherwise valid JSON without white space around it
 	schema  document.Type // nil without one
 	branch  string        // the name of the branch, if it is the value of an Avro union
@@ -68,7 +68,7 @@ func parseTyped(text []byte, schema document.Type) value {
 		return parseValue(text)
 	}
 	v := parseValue(text)
-	v.schema, v.meaning = schema, schema.Meaning()
+	v.schema, v.meaning = schema, schema.LogicalType()
 	switch {
 	case v.kind == kindObject && v.meaning == document.Union:
 		colon := endOfValue(text, 1)

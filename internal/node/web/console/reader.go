@@ -171,7 +171,7 @@ func (r *reader) scanTurn(chunks []records.Chunk, found func(*search.Record) err
 	}
 	v.h.scans.processors.Release(1)
 	r.releaseFetchSlot()
-	interrupted := pace.Sleep(v.ctx, v.who.UseTime(ClientID, time.Since(began)/2)) // without the rests
+	interrupted := pace.Sleep(v.ctx, v.who.ChargeRequestTime(ClientID, time.Since(began)/2)) // without the rests
 	return reached, cmp.Or(interrupted, err)
 }
 

@@ -43,7 +43,7 @@ func (c *apiRequest) throttle() error {
 	if !c.who.Context.Quotas.Limits().Any(quota.Request) {
 		return nil
 	}
-	if wait := c.who.UseTime(quotaClientID, 0); wait > 0 {
+	if wait := c.who.ChargeRequestTime(quotaClientID, 0); wait > 0 {
 		select {
 		case <-time.After(wait):
 		case <-c.Context().Done():
@@ -58,7 +58,7 @@ func (c *apiRequest) throttle() error {
 func (c *apiRequest) chargeQuota() {
 	if c.meter != nil {
 		c.meter.set(false)
-		c.who.UseTime(quotaClientID, c.meter.used)
+		c.who.ChargeRequestTime(quotaClientID, c.meter.used)
 	}
 }
 

@@ -61,7 +61,7 @@ func (c *apiRequest) newSchemaAccess() (*schemaAccess, error) {
 		return nil, err
 	}
 	return &schemaAccess{c: c, registry: registry, codecs: serde.NewSchemas(registry),
-		chosen: map[schemaChoice]chosenSchema{}, throttle: c.who.UseTime(clientID, 0)}, nil
+		chosen: map[schemaChoice]chosenSchema{}, throttle: c.who.ChargeRequestTime(clientID, 0)}, nil
 }
 
 // allow sets the limit for the encoded keys and values of a request, or of one record in a stream, from the limit for their
@@ -182,7 +182,7 @@ func (s *schemaAccess) withConversionSlot(f func() ([]byte, error)) ([]byte, err
 	}
 	began := time.Now()
 	converted, err := f()
-	s.throttle = s.c.who.UseTime(clientID, time.Since(began))
+	s.throttle = s.c.who.ChargeRequestTime(clientID, time.Since(began))
 	if err != nil {
 		return nil, errorf(codeConversion, "%.1000s", err)
 	}
