@@ -141,7 +141,8 @@ func (s *Store) beginReassignments(entries []partitionEntry) error {
 			in.Reassignments = append(in.Reassignments, metadata.Reassignment{TopicPartition: protocol.TopicPartition{Topic: e.Topic, Partition: e.Partition},
 				Replicas: append([]int32{}, e.Replicas...)}) // copied, because a nil list would cancel the reassignment
 		}
-		records, results := c.AlterPartitionReassignments(m, in)
+		// The tool gets no error, and takes the removal of its entry for success. So a move to a broker that is down must begin too.
+		records, results := c.ReassignWithAbsent(m, in, controller.AnyAbsentBroker)
 		for _, r := range results {
 			if r.Err != nil {
 				s.logger.Warn("a partition reassignment that an admin tool requested cannot be started", "partition", r.TopicPartition.String(), "err", r.Err)

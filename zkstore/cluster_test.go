@@ -454,6 +454,40 @@ func TestToolReassignsPartitions(t *testing.T) {
 	c.waitForDeletion("/admin/reassign_partitions")
 }
 
+// A broker that is down has no registration. As on Apache Kafka, a tool's znode may name it, and a request may keep its replica.
+func TestReassignmentWaitsForABrokerThatIsDown(t *testing.T) {
+	c := newCluster(t, 3)
+	c.createTopic("moved", 1)
+	c.createTopic("kept", 1, 3)
+	s := c.stores[1]
+	c.stores[3].Close()
+	waitForImage(t, s, "the loss of the broker", func(m *metadata.Image) bool { return m.Broker(3) == nil })
+	request := func(topic string, replicas ...int32) error {
+		move := metadata.Reassignment{TopicPartition: protocol.TopicPartition{Topic: topic}, Replicas: replicas}
+		results, err := s.AlterPartitionReassignments(t.Context(), metadata.AlterReassignments{Reassignments: []metadata.Reassignment{move}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return results[0].Err
+	}
+	if err := request("moved", 3); !errors.Is(err, protocol.ErrInvalidReplicaAssignment) {
+		t.Errorf("a request that adds the broker: %v", err)
+	}
+	if err := request("kept", 3); err != nil || !s.Image().Topic("kept").Partitions[0].HasReplica(1) {
+		t.Errorf("a request that keeps only the broker's replica must wait for it: %v, %+v", err, s.Image().Topic("kept").Partitions[0])
+	}
+
+	c.write("/admin/reassign_partitions", `{"version":1,"partitions":[{"topic":"moved","partition":0,"replicas":[3]}]}`)
+	waitForImage(t, s, "the reassignment", func(m *metadata.Image) bool { return m.Topic("moved").Partitions[0].IsReassigning() })
+	c.start(3)
+	waitForImage(t, s, "the broker", func(m *metadata.Image) bool { return m.IsAlive(3) })
+	c.setISR("moved", 1, 3)
+	c.waitForDeletion("/admin/reassign_partitions")
+	if p := s.Image().Topic("moved").Partitions[0]; p.Leader != 3 || len(p.Replicas) != 1 {
+		t.Errorf("after the reassignment: %+v", p)
+	}
+}
+
 // The znode shows the tool, and the next controller, which reassignments are not complete.
 func TestCompleteReassignmentsLeaveTheRequest(t *testing.T) {
 	c := newCluster(t, 2)

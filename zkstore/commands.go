@@ -143,7 +143,7 @@ func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]m
 func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.AlterReassignments) ([]metadata.PartitionResult, error) {
 	reject := func(r *metadata.PartitionResult, all rejections) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Topic)) }
 	return runItems(ctx, s.runAndAwaitDelivery, reject, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult) {
-		return c.AlterPartitionReassignments(m, in)
+		return c.ReassignWithAbsent(m, in, controller.AbsentReplicas)
 	})
 }
 

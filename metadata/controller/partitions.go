@@ -203,12 +203,34 @@ func (c *Controller) electLeader(m *metadata.Image, topic string, number int32, 
 // During a reassignment, Replicas contains both the target replicas and the original ones; Adding and Removing list those
 // that are joining and leaving. The ISR change that brings all target replicas in sync completes the reassignment.
 func (c *Controller) AlterPartitionReassignments(m *metadata.Image, cmd metadata.AlterReassignments) ([]metadata.Record, []metadata.PartitionResult) {
+	return c.ReassignWithAbsent(m, cmd, NoAbsentBroker)
+}
+
+// AbsentBrokers says which brokers without a registration the target of a reassignment may name. On ZooKeeper, a broker has none
+// while it is down. A reassignment that names such a broker stays in progress until the broker is back and in sync.
+type AbsentBrokers int
+
+// The rules of Apache Kafka.
+const (
+	NoAbsentBroker  AbsentBrokers = iota // with KRaft, where a broker that is down keeps its registration
+	AbsentReplicas                       // for a request on ZooKeeper: brokers that already have a replica of the partition
+	AnyAbsentBroker                      // for a reassignment that a tool has written to a znode
+)
+
+// allowedFor returns the brokers that may be absent in a reassignment of p to target.
+func (a AbsentBrokers) allowedFor(p *metadata.Partition, target []int32) []int32 {
+	return [...][]int32{NoAbsentBroker: nil, AbsentReplicas: p.Replicas, AnyAbsentBroker: target}[a]
+}
+
+// ReassignWithAbsent is [Controller.AlterPartitionReassignments] with a rule for brokers that have no registration.
+func (c *Controller) ReassignWithAbsent(m *metadata.Image, cmd metadata.AlterReassignments, absent AbsentBrokers) (
+	[]metadata.Record, []metadata.PartitionResult) {
 	var records []metadata.Record
 	results := make([]metadata.PartitionResult, len(cmd.Reassignments))
 	made := map[protocol.TopicPartition]int{} // index into records
 	budget := c.newBudget(m, c.newTenantChecker(m))
 	for i, r := range cmd.Reassignments {
-		record, err := c.reassign(m, budget, &r, cmd.KeepReplicationFactor)
+		record, err := c.reassign(m, budget, &r, cmd.KeepReplicationFactor, absent)
 		results[i] = metadata.PartitionResult{TopicPartition: r.TopicPartition, Err: err}
 		if record == nil {
 			continue
@@ -224,7 +246,8 @@ func (c *Controller) AlterPartitionReassignments(m *metadata.Image, cmd metadata
 	return records, results
 }
 
-func (c *Controller) reassign(m *metadata.Image, budget *commandBudget, r *metadata.Reassignment, keepReplicationFactor bool) (metadata.Record, error) {
+func (c *Controller) reassign(m *metadata.Image, budget *commandBudget, r *metadata.Reassignment, keepReplicationFactor bool, absent AbsentBrokers) (
+	metadata.Record, error) {
 	t := m.Topic(r.Topic)
 	if t == nil {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find a topic named %s.", r.Topic)
@@ -237,7 +260,7 @@ func (c *Controller) reassign(m *metadata.Image, budget *commandBudget, r *metad
 	var err error
 	if r.Replicas == nil {
 		err = c.cancelReassignment(m, t.Name, b)
-	} else if err = startReassignment(m, b, r.Replicas, keepReplicationFactor); err == nil {
+	} else if err = startReassignment(m, b, r.Replicas, keepReplicationFactor, absent); err == nil {
 		err = budget.tenants.CheckReassignment(t.Name, p, len(r.Replicas))
 	}
 	if err != nil {
@@ -280,11 +303,11 @@ func (c *Controller) cancelReassignment(m *metadata.Image, topic string, b *part
 	return nil
 }
 
-func startReassignment(m *metadata.Image, b *partitionChange, target []int32, keepReplicationFactor bool) error {
-	if err := checkAssignment(m, target, b.partition.Replicas, -1); err != nil {
+func startReassignment(m *metadata.Image, b *partitionChange, target []int32, keepReplicationFactor bool, absent AbsentBrokers) error {
+	p := b.partition
+	if err := checkAssignment(m, target, p.Replicas, -1, absent.allowedFor(p, target)...); err != nil {
 		return err
 	}
-	p := b.partition
 	if current := len(without(p.Replicas, p.Adding)); keepReplicationFactor && len(target) != current {
 		return protocol.Errorf(protocol.ErrInvalidReplicationFactor, "The replication factor is changed from %d to %d", current, len(target))
 	}

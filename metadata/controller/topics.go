@@ -306,18 +306,20 @@ func defaultDirectory(b *metadata.Broker) protocol.UUID {
 }
 
 // checkAssignment validates a list of replicas that a client supplied. A replicationFactor of -1 allows a list of any
-// length. A cordoned broker is allowed only if it is among the present replicas.
-func checkAssignment(m *metadata.Image, brokers, present []int32, replicationFactor int) error {
+// length. A cordoned broker is allowed only if it is among the present replicas. A broker without a registration is allowed
+// only if it is in mayBeAbsent.
+func checkAssignment(m *metadata.Image, brokers, present []int32, replicationFactor int, mayBeAbsent ...int32) error {
 	if len(brokers) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
 	}
 	sorted := slices.Sorted(slices.Values(brokers))
 	for i, id := range sorted {
-		if m.Broker(id) == nil {
+		broker := m.Broker(id)
+		if broker == nil && (id < 0 || !slices.Contains(mayBeAbsent, id)) {
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
-		if m.IsCordoned(m.Broker(id)) && !slices.Contains(present, id) {
+		if broker != nil && m.IsCordoned(broker) && !slices.Contains(present, id) {
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}
