@@ -104,3 +104,42 @@ func TestClientLeavesBoundedCreationsBehind(t *testing.T) {
 		t.Errorf("%d creations are under way", n)
 	}
 }
+
+func TestClientThatFillsThePendingCreationsLeavesRoomForOthers(t *testing.T) {
+	store, w := startWithoutController(t)
+	req := &kmsg.MetadataRequest{Version: 9, AllowAutoTopicCreation: true}
+	for i := range 21_000 {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(fmt.Sprint("topic-", i))})
+	}
+	w.Call(req)
+	w.Call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})
+	testkit.Eventually(t, "the creation of the internal topic", func() bool { return store.creations.Load() == 2 })
+	for range 2 { // otherwise the store would create all these topics when the test ends
+		store.outcomes <- protocol.ErrNotController
+	}
+}
+
+func TestStreamsHeartbeatCreatesItsTopicsInTheBackground(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	store, w := startWithoutController(t, "barnabas.audit.log.file="+path, "offsets.topic.num.partitions=1", "group.streams.initial.rebalance.delay.ms=0")
+	askToCreate(w, "input")
+	store.outcomes <- nil
+	findCoordinator := func() bool {
+		return w.Call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "app"}).(*kmsg.FindCoordinatorResponse).ErrorCode == 0
+	}
+	findCoordinator()
+	store.outcomes <- nil
+	testkit.Eventually(t, "a coordinator", findCoordinator)
+
+	// The response comes although the creation is still waiting for the controller.
+	testkit.Eventually(t, "the creation to begin", func() bool {
+		w.Call(fixture.JoinStreams("app", "input", "app-changelog"))
+		return store.creations.Load() == 3
+	})
+	store.outcomes <- protocol.ErrRequestTimedOut
+	testkit.Eventually(t, "the audit entry", func() bool {
+		return slices.ContainsFunc(fixture.AuditEvents(t, path), func(e audit.Event) bool {
+			return e.API == "StreamsGroupHeartbeat" && e.Outcome == audit.Failed && e.Changes[0].Resource == "Topic:app-changelog"
+		})
+	})
+}

@@ -299,6 +299,7 @@ func (b *Broker) buildCoordinators() {
 	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{
 		FetchedBy:     func(client uint64, next map[protocol.TopicPartition]int64) { b.backlogs.FetchedBy(client, next) },
 		WaitForTopic:  b.admin.WaitForTopic,
+		CreateTopics:  b.admin.CreateInBackground,
 		FormerOffsets: b.opts.FormerOffsets,
 	})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
@@ -13,43 +14,66 @@ import (
 // autoCreateTimeout bounds the creation of topics on demand.
 const autoCreateTimeout = 30 * time.Second
 
-// autoCreateTopics creates topics with the broker's defaults, and internal topics with Kafka's settings for
-// them. It returns the error codes of topics that it could not create. A topic that another client
-// created at the same time is no error. The names must differ. The second result is the error of the whole command.
-func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) (map[string]protocol.ErrorCode, error) {
-	ctx, cancel := context.WithTimeout(ctx, autoCreateTimeout)
-	defer cancel()
+// autoCreation returns the command that creates topics with the broker's defaults, and internal topics with Kafka's settings for them.
+func (h *Handlers) autoCreation(names ...string) metadata.CreateTopics {
 	c := metadata.CreateTopics{OnDemand: true}
 	for _, name := range names {
 		c.Topics = append(c.Topics, h.Config().WithTieringDefault(h.autoCreatedTopicSpec(name)))
 	}
+	return c
+}
+
+// createOnDemand executes a command that no CreateTopics request has asked for. It returns the errors of the topics that it could not
+// create. A topic that another client created at the same time is no error. The names must differ. The second result is the error of
+// the whole command, which each topic then has too.
+func (h *Handlers) createOnDemand(ctx context.Context, c metadata.CreateTopics) (map[string]error, error) {
+	ctx, cancel := context.WithTimeout(ctx, autoCreateTimeout)
+	defer cancel()
 	results, err := h.Metadata.CreateTopics(ctx, c)
 	if err != nil {
 		h.LimitedLogger("", "").Warn("cannot create topics on demand", "err", err)
-		return failAll(names, protocol.ErrLeaderNotAvailable), err
+		return failAll(c, err), err
 	}
-	failed := map[string]protocol.ErrorCode{}
+	failed := map[string]error{}
 	for _, res := range results {
-		switch code := request.CodeOf(res.Err); code {
+		switch request.CodeOf(res.Err) {
 		case protocol.None, protocol.ErrTopicAlreadyExists:
+			continue
 		case protocol.ErrInvalidReplicationFactor, protocol.ErrInvalidTopicException, protocol.ErrTopicAuthorizationFailed:
-			failed[res.Name] = code
 		case protocol.ErrPolicyViolation:
 			// A Metadata response has no place for a message.
 			h.LimitedLogger("", "").Warn("a rule rejects the automatic creation of a topic", "topic", res.Name, "err", res.Err)
-			failed[res.Name] = code
 		default:
 			h.LimitedLogger("", "").Warn("cannot create a topic on demand", "topic", res.Name, "err", res.Err)
-			failed[res.Name] = protocol.ErrLeaderNotAvailable
 		}
+		failed[res.Name] = res.Err
 	}
 	return failed, nil
 }
 
-func failAll(names []string, code protocol.ErrorCode) map[string]protocol.ErrorCode {
-	failed := map[string]protocol.ErrorCode{}
-	for _, name := range names {
-		failed[name] = code
+// The reasons for which this broker does not send the command.
+var (
+	errCreationThrottled = protocol.Errorf(protocol.ErrThrottlingQuotaExceeded, "The throttling quota has been exceeded.")
+	errCreationUnaudited = errors.New("the audit event cannot be written")
+)
+
+// metadataCodeOf returns the error code that a Metadata response has for a topic whose creation has ended with err.
+func metadataCodeOf(err error) protocol.ErrorCode {
+	if err == errCreationThrottled || err == errCreationUnaudited { //nolint:errorlint // these very errors, not others with their code
+		return protocol.ErrUnknownTopicOrPartition
+	}
+	switch code := request.CodeOf(err); code {
+	case protocol.None, protocol.ErrInvalidReplicationFactor, protocol.ErrInvalidTopicException, protocol.ErrTopicAuthorizationFailed,
+		protocol.ErrPolicyViolation:
+		return code
+	}
+	return protocol.ErrLeaderNotAvailable
+}
+
+func failAll(c metadata.CreateTopics, err error) map[string]error {
+	failed := map[string]error{}
+	for _, t := range c.Topics {
+		failed[t.Name] = err
 	}
 	return failed
 }

@@ -1,12 +1,9 @@
 package admin
 
 import (
-	"errors"
-	"maps"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -155,7 +152,9 @@ func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Im
 				}
 			}
 		}
-		h.createMissing(r, missing, failed)
+		for name, err := range h.CreateInBackground(r, h.autoCreation(missing...)) {
+			failed[name] = metadataCodeOf(err)
+		}
 		image = h.RoutingImage()
 	}
 	// Existing topics come first, as in Apache's responses.
@@ -182,60 +181,6 @@ func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Im
 		resp.Topics = append(resp.Topics, t)
 	}
 	return image
-}
-
-// createMissing charges the new partitions to the client's quota, and creates the topics. It adds the error codes to failed. A
-// topic has none if its creation has not ended, or was begun by another request.
-func (h *Handlers) createMissing(r *network.Request, names []string, failed map[string]protocol.ErrorCode) {
-	spent := map[string]int{}
-	charge := func(name string) bool {
-		n := h.autoCreatedTopicSpec(name)
-		spent[name] = h.PartitionsOf(&n)
-		if !request.MayCreate(r, spent[name]) {
-			failed[name] = protocol.ErrUnknownTopicOrPartition
-			return false
-		}
-		return true
-	}
-	origin := r.Origin()
-	var rejected map[string]protocol.ErrorCode // belongs to the creation until that is done
-	own, all := h.beginCreation(names, charge, func(names []string) { rejected = h.createAndAudit(origin, names, spent) })
-	h.waitForCreations(r, all, topicWait)
-	if own == nil {
-		return
-	}
-	select {
-	case <-own.done:
-		maps.Copy(failed, rejected)
-	default:
-	}
-}
-
-// createAndAudit calls autoCreateTopics, writes an audit event, and refunds what was spent for topics that were not created. It
-// returns their error codes.
-func (h *Handlers) createAndAudit(r *network.Request, names []string, spent map[string]int) map[string]protocol.ErrorCode {
-	var rejected map[string]protocol.ErrorCode
-	if h.Audit.FailClosed() && h.AuditCreation(r, audit.Begun, names) != nil {
-		rejected = failAll(names, protocol.ErrUnknownTopicOrPartition)
-	} else {
-		var err error
-		rejected, err = h.autoCreateTopics(request.OnBehalfOf(h.Ctx, r), names)
-		if errors.Is(err, protocol.ErrRequestTimedOut) {
-			// A controller that was paused may still execute the command. So the charge stays, and the attempt is recorded, as
-			// for CreateTopics. Otherwise a topic could appear of which the audit log knows nothing.
-			_ = h.AuditCreation(r, audit.Failed, names)
-			return rejected
-		}
-		h.NoteCreator(r, names...)
-	}
-	unmade := 0
-	for name := range rejected {
-		unmade += spent[name]
-	}
-	request.RefundAutoCreation(r, unmade)
-	created := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return rejected[name] != protocol.None })
-	_ = h.AuditCreation(r, audit.Succeeded, created) // it fails only for audit.Begun
-	return rejected
 }
 
 func boolToInt(b bool) int {

@@ -44,7 +44,9 @@ type Handlers struct {
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	return &Handlers{Context: c, opts: opts, pending: pendingTopics{byName: map[string]*creation{}}}
+	h := &Handlers{Context: c, opts: opts, pending: pendingTopics{byName: map[string]*creation{}}}
+	h.pending.weight.Max = maxPendingWeight
+	return h
 }
 
 // Wait waits until the goroutines of the handlers have ended. The caller cancels the context of the broker first.

@@ -109,8 +109,8 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 	lowered := h.initialReplicationFactor(name) < wanted
 	code := protocol.ErrInvalidReplicationFactor
 	if lowered || h.eligibleBrokerCount(image) >= int(wanted) {
-		failed, _ := h.autoCreateTopics(ctx, []string{name})
-		code = failed[name]
+		failed, _ := h.createOnDemand(ctx, h.autoCreation(name))
+		code = metadataCodeOf(failed[name])
 	}
 	if code != protocol.None {
 		if h.creations.failing == nil {

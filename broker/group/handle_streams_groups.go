@@ -1,14 +1,11 @@
 package group
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -59,22 +56,18 @@ func (h *Handlers) HandleStreamsGroupHeartbeat(r *network.Request) {
 			r.Reply(resp)
 			return
 		}
-		ctx, cancel := context.WithCancel(request.OnBehalfOf(h.Ctx, r))
-		r.Park(network.ForStore, time.Now().Add(createTimeout), cancel)
+		r.Park(network.ForStore, network.OwnDeadline, nil)
 		h.wg.Go(func() { // use a goroutine, because callbacks of the coordinator must not block
-			defer cancel()
-			h.makeInternalTopics(ctx, r, resp, o.missing)
+			h.makeInternalTopics(r, resp, o.missing)
 			r.Reply(resp)
 		})
 	})
 }
 
 // makeInternalTopics creates the topics that a Streams application needs, and adds any failures to the response.
-func (h *Handlers) makeInternalTopics(ctx context.Context, r *network.Request, resp *kmsg.StreamsGroupHeartbeatResponse, missing []InternalTopic) {
+func (h *Handlers) makeInternalTopics(r *network.Request, resp *kmsg.StreamsGroupHeartbeatResponse, missing []InternalTopic) {
 	var faults []string
-	c, names := metadata.CreateTopics{}, []string{}
-	// The partitions charged to the client's quota, by topic, and how many of them have not been created.
-	spent, unmade := map[string]int{}, 0
+	var c metadata.CreateTopics
 	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Denied()
 	for _, t := range missing {
 		if (!onCluster || h.IsProtected(t.Name)) && !h.Authorize(r, acl.Create, acl.Topic(t.Name)) {
@@ -90,37 +83,15 @@ func (h *Handlers) makeInternalTopics(ctx context.Context, r *network.Request, r
 			value := t.Configs[key]
 			n.Configs = append(n.Configs, metadata.ConfigEntry{Name: key, Value: &value})
 		}
-		if !request.MayCreate(r, h.PartitionsOf(&n)) {
-			faults = append(faults, "Topic "+t.Name+" cannot be created: The throttling quota has been exceeded.")
-			continue
-		}
-		spent[t.Name] = h.PartitionsOf(&n)
-		unmade += spent[t.Name]
-		c.Topics, names = append(c.Topics, n), append(names, t.Name)
+		c.Topics = append(c.Topics, n)
 	}
-	if len(faults) == 0 && h.Audit.FailClosed() && h.AuditCreation(r, audit.Begun, names) != nil {
-		faults = append(faults, "They cannot be created: the audit event cannot be written.")
-	}
-	if len(c.Topics) > 0 && len(faults) == 0 {
-		results, err := h.Metadata.CreateTopics(ctx, c)
-		if err != nil {
-			faults = append(faults, "They cannot be created: "+err.Error())
+	if len(faults) == 0 {
+		failed := h.opts.CreateTopics(r, c)
+		for _, name := range slices.Sorted(maps.Keys(failed)) {
+			r.ExplainStatus(request.CodeOf(failed[name]), network.Names{Topic: name}, failed[name])
+			faults = append(faults, "Topic "+name+" cannot be created: "+failed[name].Error())
 		}
-		made := names[:0]
-		for _, res := range results {
-			if res.Err == nil {
-				made = append(made, res.Name)
-				unmade -= spent[res.Name]
-				h.NoteCreator(r, res.Name)
-			}
-			if res.Err != nil && request.CodeOf(res.Err) != protocol.ErrTopicAlreadyExists {
-				r.ExplainStatus(request.CodeOf(res.Err), network.Names{Topic: res.Name}, res.Err)
-				faults = append(faults, "Topic "+res.Name+" cannot be created: "+res.Err.Error())
-			}
-		}
-		_ = h.AuditCreation(r, audit.Succeeded, made) // it fails only for audit.Begun
 	}
-	request.RefundAutoCreation(r, unmade)
 	for i := range resp.Status {
 		if s := &resp.Status[i]; s.StatusCode == StreamsMissingInternalTopics && len(faults) > 0 {
 			s.StatusDetail += "; " + strings.Join(faults, " ")

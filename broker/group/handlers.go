@@ -4,10 +4,10 @@ import (
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -15,15 +15,15 @@ import (
 type HandlerOptions struct {
 	// WaitForTopic creates an internal topic unless it exists, and lets the request wait for that. It can return without the topic.
 	WaitForTopic func(r *network.Request, name string)
+	// CreateTopics creates topics for a request that may do so, and returns the errors of those that it has not created. It can
+	// return before the creation has ended.
+	CreateTopics func(r *network.Request, c metadata.CreateTopics) map[string]error
 	// FormerOffsets may be nil.
 	FormerOffsets FormerOffsets
 	// FetchedBy stores, for each key of the map, the offset up to which the open connections of a client have fetched. It leaves an
 	// entry unchanged if that is not known. The client is a [reading.Client].Key. It may be nil.
 	FetchedBy func(client uint64, next map[protocol.TopicPartition]int64)
 }
-
-// createTimeout bounds the creation of the internal topics of a streams group.
-const createTimeout = 30 * time.Second
 
 // Handlers serves the APIs about groups: it authorizes, finds the topics that a request names, and
 // passes the request to the coordinator.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -85,7 +86,7 @@ var waitCases = map[int16]waitCase{
 	protocol.KeyConsumerGroupHeartbeat: {deadline: commitTimeout, values: sweep.Values{"MemberID": "m", "RebalanceTimeoutMillis": 60_000,
 		"SubscribedTopicRegex": nil, "ServerAssignor": nil, "Topics": []kmsg.ConsumerGroupHeartbeatRequestTopic{}}},
 	protocol.KeyShareGroupHeartbeat: {deadline: shareChangeTimeout, values: sweep.Values{"MemberID": shareMember}},
-	protocol.KeyStreamsGroupHeartbeat: {deadline: commitTimeout + storeTimeout, prepare: func(_ *cluster, _ *client, _ kmsg.Request, name string) kmsg.Request {
+	protocol.KeyStreamsGroupHeartbeat: {deadline: commitTimeout + 2*time.Second, prepare: func(_ *cluster, _ *client, _ kmsg.Request, name string) kmsg.Request {
 		return fixture.JoinStreams(name, name, name+"-changelog")
 	}},
 	protocol.KeyShareFetch: {deadline: clientTimeout, values: sweep.Values{"MemberID": new(shareMember), "MinBytes": 1, "MaxBytes": 1000,
@@ -338,6 +339,7 @@ func TestEachAPIWaitsByTheRules(t *testing.T) {
 
 // expectNoWaits checks that the requests of the sweep have left nothing behind, although the fault lasts.
 func (c *cluster) expectNoWaits() {
+	synctest.Wait() // the nodes send each other Metadata requests too, and one may be running at this instant
 	sockets := c.nodes[1].Broker().Sockets
 	for key := range waitCases {
 		isBetweenNodes := key == protocol.KeyFetch || key == protocol.KeyAdmin
