@@ -57,8 +57,7 @@ type Options struct {
 	BrokersProveSecret bool
 }
 
-// StandardAuthorizer decides from ACLs as Apache's org.apache.kafka.metadata.authorizer.
-// StandardAuthorizer does.
+// StandardAuthorizer decides from ACLs. It follows the rules of Apache Kafka's class of the same name; see the package documentation.
 type StandardAuthorizer struct {
 	opts       Options
 	superUsers map[auth.Principal]bool
@@ -124,8 +123,8 @@ func (a *StandardAuthorizer) newQuery(s *Snapshot, who auth.Principal, host neti
 	if groups := a.groupsOf(s); len(groups) > 0 {
 		q.groups = listedGroups(groups, who)
 	}
-	// A principal that is linked to an account of the directory also gets the ACLs of that account, and of the groups in which
-	// the settings list the account.
+	// A principal can be linked to an account of a directory; see auth.Principal.LinkedTo. The ACLs for that account then apply too. If
+	// the settings list the account as a member of groups, so do the ACLs for those groups.
 	if account, isLinked := who.LinkedAccount(); isLinked {
 		q.groups = append(append(q.groups, account), a.groupsOf(s)[account]...)
 	}
@@ -143,8 +142,9 @@ func (a *StandardAuthorizer) applyOverrides(d Decision) Decision {
 	return d
 }
 
-// anyName is a placeholder resource name. To check access to any resource of a type, Apache Kafka first authorizes a
-// resource with this name. ACLs that happen to cover the name affect the result, so AuthorizeAny uses the same one.
+// anyName is a placeholder resource name. To find out whether a principal may access at least one resource of a type, Apache Kafka first
+// authorizes a resource with this name. An ACL that happens to cover the name changes the result. AuthorizeAny uses the same name, so
+// that it gets the same result as Apache Kafka.
 const anyName = "hardcode"
 
 // AuthorizeAny decides whether the principal may do op to at least one resource of the type, whether or not that resource

@@ -66,8 +66,8 @@ func (b *Binding) Compare(c *Binding) int {
 		cmp.Compare(b.Operation, c.Operation), cmp.Compare(b.Host, c.Host))
 }
 
-// HostText formats an address as Apache Kafka does in its logs, which is also the only form that its authorizer matches.
-// IPv6 addresses have all eight groups, without leading zeros.
+// HostText formats an address as Apache Kafka does in its logs: an IPv6 address has all eight groups, without leading zeros. In Apache
+// Kafka, an ACL matches an address only if the ACL spells the address in this form.
 func HostText(host netip.Addr) string {
 	host = host.Unmap()
 	if !host.Is6() {

@@ -42,7 +42,7 @@ type cachedDecision struct {
 	decision Decision
 }
 
-// Authorize is like a.Authorize, but returns a cached decision if there is one.
+// Authorize is like [StandardAuthorizer.Authorize], but returns a cached decision if there is one.
 func (c *Cache) Authorize(a *StandardAuthorizer, who auth.Principal, host netip.Addr, op Operation, resource Resource) Decision {
 	s := a.snapshot.Load()
 	if len(resource.Name) > cacheNameMax {

@@ -13,8 +13,8 @@ type Reason uint8
 
 // The reasons. The zero value is DefaultDeny.
 const (
-	// DefaultDeny: ACLs cover the resource and none of them applies to the principal, or no ACL
-	// covers it and allow.everyone.if.no.acl.found is false.
+	// DefaultDeny: no ACL matches. If no ACL even covers the resource, this is the reason only if allow.everyone.if.no.acl.found is
+	// false.
 	DefaultDeny Reason = iota
 	// DefaultAllow: no ACL covers the resource, and allow.everyone.if.no.acl.found is true.
 	DefaultAllow
@@ -35,8 +35,8 @@ type Decision struct {
 	DryRun  bool
 	Reason  Reason
 	Binding *Binding // the ACL that matched, if Reason is MatchingACL
-	// Covered is true if an ACL covers the resource, even if none matches. When AuthorizeAny denies, it always sets
-	// Covered, whether or not such an ACL exists.
+	// Covered is true if an ACL covers the resource, even if that ACL is for another principal, host or operation. In a denial by
+	// AuthorizeAny, Covered is always true, because that check is not about a single resource.
 	Covered bool
 }
 
@@ -146,10 +146,11 @@ func (a *Action) GrantCommand(d Decision) string {
 	return b.commandLine("create", "")
 }
 
-// IsProducerIDRequest reports whether the action is the InitProducerId request with which an idempotent producer starts. A denial
-// of that request is reported as IdempotentWrite on the cluster. But Write on any topic allows the request too (KIP-679), and the
-// producer needs Write anyway, so GrantCommand suggests that permission. The request names no topic, so the suggested command has
-// the placeholder TOPIC.
+// IsProducerIDRequest reports whether the action is the InitProducerId request with which an idempotent producer starts.
+//
+// If that request is denied, the action names IdempotentWrite on the cluster as the missing permission. GrantCommand suggests Write on a
+// topic instead, because Write on any topic also allows the request (KIP-679), and the producer needs Write anyway. The request names no
+// topic, so the suggested command has the placeholder TOPIC.
 func (a *Action) IsProducerIDRequest() bool {
 	return a.Operation == IdempotentWrite && a.API == "InitProducerId"
 }

@@ -56,8 +56,8 @@ func (c *hostACLs) firstMatch(p Permission, op Operation) *indexedACL {
 	return nil
 }
 
-// impliedBy returns the bit set of the further operations to which an ACL for op with the permission p applies. Only an Allow
-// implies other operations.
+// impliedBy returns the bit set of the operations that an ACL for op implies, if the ACL has the permission p. For example, an Allow of
+// Read implies Describe. A Deny implies nothing.
 func (op Operation) impliedBy(p Permission) uint32 {
 	if p == Allow {
 		return op.impliedOperations()

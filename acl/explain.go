@@ -21,7 +21,9 @@ type Considered struct {
 	Binding *Binding
 	Applies bool
 	Why     string // why the ACL does not apply to the action; empty if it applies
-	Through string // for an ACL of a group that applies: where the membership comes from
+	// Through says why the principal is a member of the group that the ACL names, such as "a group from the login". It is empty unless
+	// the ACL applies and names a group.
+	Through string
 }
 
 // Explain makes an authorization decision and explains it.
@@ -41,8 +43,8 @@ func (a *StandardAuthorizer) Explain(q Action) Explanation {
 	return x
 }
 
-// HasOtherGroups reports whether the resource is covered by an ACL for a group, and that ACL does not apply to the action. The
-// same user might then get a different decision if it logged in with that group.
+// HasOtherGroups reports whether x.ACLs includes an ACL that names a group and does not apply to the action. If so, the decision might be
+// different for a login of the same user that is a member of that group.
 func (x Explanation) HasOtherGroups() bool {
 	return slices.ContainsFunc(x.ACLs, func(c Considered) bool {
 		return !c.Applies && strings.HasPrefix(c.Binding.Principal, GroupPrincipalType+":")

@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Filter selects ACLs, as DescribeAcls and DeleteAcls do. The Any values, and nil, select
-// everything; so does AnyPattern for the type of the pattern.
+// Filter selects ACLs, as DescribeAcls and DeleteAcls do. An ACL must match all fields. A field matches every ACL if it is nil, or if its
+// value is AnyResource, AnyPattern, AnyOperation or AnyPermission.
 type Filter struct {
 	ResourceType ResourceType
 	ResourceName *string

@@ -29,7 +29,8 @@ const (
 type LintOptions struct {
 	// TopicExists, if set, is called for the topic of each literal topic ACL.
 	TopicExists func(name string) bool
-	// HidesTokenSecrets says that the permission to describe a delegation token does not give its secret.
+	// HidesTokenSecrets is true if a principal that may describe a delegation token does not see the token's secret
+	// (barnabas.delegation.token.hide.hmac).
 	HidesTokenSecrets bool
 }
 
@@ -103,7 +104,8 @@ func (s *Snapshot) lintSingleACL(b *Binding, o LintOptions, add func(kind string
 	}
 }
 
-// privilegeEscalation says how the holder of an ALLOW can get permissions that it does not name. It returns "" if there is no such way.
+// privilegeEscalation explains how the ALLOW b lets its principal gain further permissions, for example by logging in as another user. It
+// returns "" if there is no such way.
 func (b *Binding) privilegeEscalation(o LintOptions) string {
 	allows := func(t ResourceType, op Operation) bool {
 		return b.ResourceType == t && (b.Operation.namedOperations()|b.Operation.impliedOperations())&(1<<op) != 0
@@ -121,8 +123,8 @@ func (b *Binding) privilegeEscalation(o LintOptions) string {
 	return ""
 }
 
-// findShadowing returns another ACL that makes b useless: one that applies wherever b does, and has the
-// same permission or is a DENY.
+// findShadowing returns another ACL that makes b useless, or nil. Such an ACL matches every request that b matches. It either has the
+// same permission as b, or is a DENY, which overrides an ALLOW.
 func (s *Snapshot) findShadowing(b *Binding) *Binding {
 	candidates := s.Covering(Resource{b.ResourceType, b.ResourceName})
 	for _, c := range candidates {
@@ -134,7 +136,7 @@ func (s *Snapshot) findShadowing(b *Binding) *Binding {
 			continue // of two equivalent ACLs, report only one
 		}
 		if c.Permission == Deny && b.Permission == Allow && c.Operation != All && b.Operation.impliedOperations() != 0 {
-			continue // b still allows the operations that it implies
+			continue // for example, an ALLOW of Read still allows Describe, even if Read is denied
 		}
 		if c.Permission == b.Permission || c.Permission == Deny {
 			return c

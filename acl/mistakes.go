@@ -6,8 +6,9 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// PrincipalMistake returns why the principal of an ACL matches no client in any cluster, with the right spelling. It returns ""
-// if the spelling is possible. Only a broker knows whether a group or an account exists.
+// PrincipalMistake checks the spelling of an ACL's principal. If the principal can never match a client, as with user:alice instead of
+// User:alice, it returns a message that explains the mistake. Otherwise it returns "". It does not check whether a group or an account
+// exists, because only a broker knows that.
 func PrincipalMistake(text string) string {
 	who, ok := parsePrincipal(text)
 	if !ok || who.Name == "" || who.Type == "" {

@@ -25,7 +25,7 @@ func (n enumNames) name(i int8) string {
 	return n[i]
 }
 
-// parse finds a name in any case, with or without underscores and hyphens; 0 if there is none.
+// parse returns the value whose name is text, or 0 if there is none. It ignores upper and lower case, underscores and hyphens.
 func (n enumNames) parse(text string) int8 {
 	text = strings.NewReplacer("_", "", "-", "").Replace(text)
 	for i, name := range n {

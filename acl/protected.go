@@ -20,10 +20,11 @@ func (a *StandardAuthorizer) Protects(topic string) bool {
 // lacksProtectedTopicACL reports whether an action must be denied although the ordinary rules allow it. That is the case if the
 // action changes a protected topic, and no ACL with the topic's literal name allows the action.
 //
-// There is an exception for brokers, which write to these topics by sending requests to each other. A principal that has
-// ClusterAction on the cluster counts as a broker, and needs no such ACL for Write. The exception does not apply if the principal
-// has ClusterAction only through Options.AllowEveryoneIfNoACLFound, because then every client has it. Nor does it apply with
-// Options.BrokersProveSecret, because brokers are then recognized by the cluster secret.
+// There is an exception for brokers, which write to these topics by sending requests to each other. A principal that has ClusterAction on
+// the cluster counts as a broker, and needs no such ACL for Write. The exception does not apply in two cases:
+//
+//   - The principal has ClusterAction only through Options.AllowEveryoneIfNoACLFound. Every client would then count as a broker.
+//   - Options.BrokersProveSecret is set. Brokers are then recognized by the cluster secret.
 func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool {
 	if q.Resource.Type != TopicResource || changesTopic&(1<<q.Operation) == 0 || !a.Protects(q.Resource.Name) {
 		return false
@@ -36,7 +37,8 @@ func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool 
 	for _, r := range s.coveringEntries(q.Resource) {
 		isLiteralAllow := r.Permission == Allow && r.PatternType == Literal && r.ResourceName == q.Resource.Name
 		if isLiteralAllow && a.mismatchReason(s, &r.Binding, &q) == "" {
-			// The ordinary rules may have found a wider ACL first, and marked only that one as used. The action needs this one too.
+			// Mark this ACL as used, because the action needs it. The ordinary rules mark only the first ACL that allows the action,
+			// which may be one for * or for a prefix.
 			r.used.Store(true)
 			return false
 		}
@@ -44,9 +46,9 @@ func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool 
 	return true
 }
 
-// CannotDistinguishBrokersFromClients reports whether the settings would prevent brokers from writing to the protected topics on
-// other brokers. That happens if there are no super users, no cluster secret and no ACLs on the cluster, and brokers have
-// ClusterAction only through Options.AllowEveryoneIfNoACLFound, like every client. See lacksProtectedTopicACL.
+// CannotDistinguishBrokersFromClients reports whether nothing in the settings identifies a broker: there are no super users, no cluster
+// secret and no ACLs on the cluster. Brokers then have ClusterAction only through Options.AllowEveryoneIfNoACLFound, like every client.
+// As a result, their writes to the protected topics on other brokers would be denied; see lacksProtectedTopicACL.
 func (a *StandardAuthorizer) CannotDistinguishBrokersFromClients() bool {
 	o := &a.opts
 	return len(o.ProtectedTopics) > 0 && o.AllowEveryoneIfNoACLFound && !o.BrokersProveSecret && !o.DryRun &&

@@ -39,13 +39,14 @@ type shard struct {
 	rules map[auth.Principal][]*indexedACL
 }
 
-// seed is the seed of the hashes that choose a shard and a set of a Cache. It only has to stay the same while the process runs.
+// seed is the seed of two hashes: the hash in shardOf, and the hash with which a [Cache] finds a decision. It only has to stay the same
+// while the process runs.
 var seed = maphash.MakeSeed()
 
 func shardOf(who auth.Principal) int { return int(maphash.String(seed, who.Name) % principalShards) }
 
-// NewSnapshot returns a snapshot of the ACLs; nil means that there are none. An invalid ACL covers no resource or matches no
-// client. Duplicate ACLs are stored only once.
+// NewSnapshot returns a snapshot of the given ACLs. If bindings is nil, the snapshot is empty. An invalid ACL causes no error, but it
+// never matches a request. Duplicate ACLs are stored only once.
 func NewSnapshot(bindings iter.Seq[Binding]) *Snapshot {
 	s := &Snapshot{}
 	if bindings == nil {
@@ -441,8 +442,9 @@ func (v *matchState) checkHost(c *hostACLs) bool {
 	return false
 }
 
-// decideForAnyName decides whether the operation is allowed on at least one name of type t. That is the case if there is an ALLOW
-// whose pattern no DENY covers completely. Implied operations are ignored.
+// decideForAnyName decides whether the operation is allowed on at least one name of type t. It looks for an ALLOW that is not completely
+// overridden by a DENY. For example, an ALLOW for the prefix "ab" is overridden by a DENY for the prefix "a", but not by a DENY for the
+// prefix "abc". Implied operations are ignored.
 func (s *Snapshot) decideForAnyName(q *accessQuery, t ResourceType) Decision {
 	if t <= AnyResource || t >= resourceTypeCount || q.op < 0 || q.op >= operationCount {
 		return Decision{}
@@ -476,7 +478,8 @@ func (r *indexedACL) markUsedAndAllow() Decision {
 	return Decision{Allowed: true, Reason: MatchingACL, Binding: &r.Binding, Covered: true}
 }
 
-// findUndeniedAllow returns an ALLOW ACL that grants the operation to the principal on at least one name that no DENY covers, or nil.
+// findUndeniedAllow returns an ALLOW that names who, matches q's host and operation, and is not completely overridden by a DENY. It
+// returns nil if there is none.
 func (t *typeIndex) findUndeniedAllow(q *accessQuery, who auth.Principal) *indexedACL {
 	for _, r := range t.shard(shardOf(who)).rulesOf(who) {
 		if r.Permission != Allow || r.Operation.namedOperations()&(1<<q.op) == 0 {
