@@ -12,8 +12,9 @@ import (
 // groups the broker has learned from that directory: by LDAP, or from the PAC (Privilege Attribute Certificate) in a Kerberos
 // ticket. All other logins get the type User.
 //
-// The separate type has two effects. An account is never mistaken for a node or a local user of the same name. And a login that
-// has the permissions of an account also has the account's groups, so the ACLs that deny something to those groups apply.
+// Because accounts have their own type, an account is never mistaken for a node or a local user of the same name. Also, a login can get
+// the permissions of an account only together with the account's groups. So a client cannot avoid an ACL that denies something to one of
+// those groups.
 const AccountType = "Account"
 
 // builtinSIDPrefix begins the security identifiers (SIDs) of built-in groups, such as Administrators. Such a group has the same
@@ -22,8 +23,8 @@ const builtinSIDPrefix = "S-1-5-32-"
 
 // Account returns the principal Account:name@DOMAIN with all its groups, which are SIDs or distinguished names.
 func Account(name, domain string, groups []string) (Principal, error) {
-	// A decoder replaces bytes that it cannot read by RuneError, so two different names could arrive here as the same string. We
-	// therefore reject every name that contains RuneError.
+	// The name was decoded from an LDAP response or a Kerberos ticket. Decoding can replace invalid bytes by RuneError, so two different
+	// names could arrive here as the same string. We therefore reject every name that contains RuneError.
 	isInvalid := func(c rune) bool { return unicode.IsControl(c) || c == utf8.RuneError }
 	if name == "" || domain == "" || strings.Contains(domain, "@") || strings.ContainsFunc(name+"@"+domain, isInvalid) {
 		return Principal{}, fmt.Errorf("%.100q in domain %.100q is not a valid name of an account", name, domain)

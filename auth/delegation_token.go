@@ -44,8 +44,9 @@ func (t *TokenSecrets) HMAC(id string) []byte {
 // Matches reports, in constant time, whether mac is the HMAC of a token's id.
 func (t *TokenSecrets) Matches(id string, mac []byte) bool { return hmac.Equal(t.HMAC(id), mac) }
 
-// Credential returns the SCRAM credential of a token. The password is base64(HMAC), with 4,096 iterations. Deriving a
-// credential takes about a millisecond, so the last 10,000 results are cached. Call it only with ids that exist.
+// Credential returns the SCRAM credential of a token. The token's password is its HMAC in base64, and is hashed with 4,096 iterations.
+// That takes about a millisecond, so the last 10,000 results are cached. Credential does not check that the token exists; the caller must
+// do that first.
 func (t *TokenSecrets) Credential(id string, h ScramHash) ScramCredential {
 	key := tokenCredentialKey{id: id, hash: h}
 	if c, ok := t.credentials.Get(key); ok {

@@ -105,8 +105,9 @@ type Step struct {
 	Token []byte
 	// Done is the authenticated identity, and ends the exchange. If it is nil, the exchange expects another token.
 	Done *Identity
-	// Rejected is the reason for the failure, if Token is a message that rejects the client. In that case Step returns an error only for
-	// the client's next token. The client may close the connection instead of sending one, so the reason is given here already.
+	// Rejected is set if the login has failed, and Token is the message that tells the client so. It holds the reason. [Exchange.Step]
+	// returns its error only later, when the client acknowledges that message. But the client may close the connection instead, and the
+	// broker would then never learn the reason without this field.
 	Rejected error
 }
 
@@ -117,14 +118,14 @@ type Failure struct {
 	Message string
 	// Reason is for the broker's log.
 	Reason error
-	// User is the principal whose password was wrong. It is zero if the user does not exist, because a person may have entered a password
-	// as the user name by mistake.
+	// User is the principal whose password was wrong. It is zero if the user does not exist. An unknown name must not be shown as a user,
+	// because it may be a password that a person has typed into the wrong field.
 	User Principal
 	// Retriable means that the broker closes the connection without a response, so that the client tries again with the same credentials.
 	// Some Kerberos errors are retriable, for example.
 	Retriable bool
-	// IsOutage is true for a retriable failure that happened because a user directory or a token issuer is down. The node reports the
-	// outage as a separate incident, and does not count the failure against the client.
+	// IsOutage is true for a retriable failure that happened because a user directory or a token issuer is down. The client is not at
+	// fault then. So the node reports the outage itself to operators, and does not count a failed login for this client.
 	IsOutage bool
 }
 

@@ -34,8 +34,8 @@ type GateOptions struct {
 	// MaxReceiveBytes is sasl.server.max.receive.size (default 512 KiB). A Gate applies a lower limit if the mechanism needs
 	// less.
 	MaxReceiveBytes int
-	// APIVersionsMax is the highest supported version of ApiVersions. A higher version gets UNSUPPORTED_VERSION
-	// and does not count as the one ApiVersions request that is allowed before authentication.
+	// APIVersionsMax is the highest supported version of ApiVersions. Before authentication, a client may send only one successful
+	// ApiVersions request. A request with a higher version gets UNSUPPORTED_VERSION, and the client may try again.
 	APIVersionsMax int16
 	// Anonymous lets clients send ordinary requests before they authenticate. The caller chooses the principal for those
 	// requests. Apache Kafka has no such option.
@@ -57,7 +57,7 @@ func (o *GateOptions) mechanism(name []byte) Mechanism {
 	return nil
 }
 
-// maxReceive returns the smaller of the gate's own size limit, ours, and sasl.server.max.receive.size.
+// maxReceive returns the given size limit, or sasl.server.max.receive.size if that is smaller.
 func (o *GateOptions) maxReceive(ours int) int {
 	if o.MaxReceiveBytes > 0 {
 		return min(ours, o.MaxReceiveBytes)
@@ -117,12 +117,11 @@ func NewGate(options *GateOptions, peer Peer) *Gate {
 // re-authentication is in progress.
 func (g *Gate) Identity() *Identity { return g.identity }
 
-// Open reports whether frames are requests: the connection is authenticated and is not
-// re-authenticating.
+// Open reports whether the connection is authenticated, and no re-authentication is in progress.
 func (g *Gate) Open() bool { return g.state == gateOpen }
 
-// AllowsRequests reports whether the next frame may be a request other than those for authentication:
-// the gate is open, or serves anonymous clients. While it returns false, the authentication timeouts apply.
+// AllowsRequests reports whether the client may now send ordinary requests. That is so if the gate is open. With [GateOptions.Anonymous],
+// it is also so before a login has begun. While AllowsRequests returns false, the authentication timeouts apply.
 func (g *Gate) AllowsRequests() bool {
 	switch g.state {
 	case gateOpen:

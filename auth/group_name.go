@@ -75,8 +75,9 @@ func isAttributeType(text string) bool {
 	return text != "" && strings.Trim(strings.Map(upperASCII, text), "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.") == ""
 }
 
-// lowerCase returns the lower case of c, but only if c is the upper case of that result. For example, it leaves the Kelvin sign
-// unchanged: its lower case is k, so it would otherwise become equal to the letter K.
+// lowerCase returns the lower case of c, unless converting the result back to upper case gives a different character. For example, the
+// lower case of the Kelvin sign is k, whose upper case is the letter K. lowerCase leaves the Kelvin sign unchanged, because it would
+// otherwise become equal to that letter.
 func lowerCase(c rune) rune {
 	if lower := unicode.ToLower(c); unicode.ToUpper(lower) == c {
 		return lower

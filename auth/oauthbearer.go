@@ -16,19 +16,18 @@ type BearerToken struct {
 	Principal string    // the user
 	ExpiresAt time.Time // never zero
 	Scope     []string
-	Groups    []string // empty unless the operator has named a claim for them
+	Groups    []string // empty unless the settings name the claim that holds the user's groups
 }
 
-// BearerValidator checks access tokens. It works from memory and does not block. If it lacks a
-// key, it rejects the token and fetches the key in the background, for the client's next attempt.
+// BearerValidator checks access tokens. It works from memory and does not block. If it lacks the issuer's key that has signed a token, it
+// rejects the token. It then fetches the key in the background, so that the client's next attempt can succeed.
 type BearerValidator interface {
 	// ValidateBearer returns the token, or an error if it is not valid. If the error is a *BearerError, its status is sent
 	// to the client. A retriable *Failure means that the token cannot be checked now.
 	ValidateBearer(token string) (BearerToken, error)
 }
 
-// BearerError is a rejection of an access token with the status of RFC 7628 that the client
-// sees.
+// BearerError rejects an access token. The client receives Status and Scope in the error message of RFC 7628.
 type BearerError struct {
 	Status string // e.g. insufficient_scope; errors of other types are reported as invalid_token
 	Scope  string // the scope that would be sufficient; may be empty
@@ -75,7 +74,7 @@ func (e *bearerExchange) Step(message []byte) (Step, error) {
 		return Step{}, &Failure{Reason: err}
 	}
 	token, err := e.validator.ValidateBearer(first.token)
-	if IsRetriable(err) { // Java's clients take a rejection as final, and would exit during an outage of the issuer
+	if IsRetriable(err) { // no rejection is sent, because Java clients take it as final and would exit during an outage of the issuer
 		return Step{}, err
 	}
 	if err != nil {

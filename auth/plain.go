@@ -82,8 +82,8 @@ func (u *PlainUsers) VerifyPlain(peer *Peer, user string, password []byte) (bool
 	if u.costly == nil {
 		return false, nil
 	}
-	// Compute a dummy hash. If a wrong password failed faster here than for a user with a hashed password, the timing would
-	// reveal which users exist.
+	// The login has failed, but we compute a dummy hash before we say so. A wrong password takes that long for a user whose password is
+	// hashed. If other failures were faster, a client could find out from the timing which of those users exist.
 	_, err := u.verifyHashed(peer, u.costly, got, password)
 	return false, err
 }

@@ -26,8 +26,8 @@ const (
 	hashedMinIterations = 10_000
 	hashedSaltBytes     = 16
 
-	// hashedMaxWaiting is how many logins from one network to one listener may wait for their turn to hash a password. In a full queue,
-	// the last login already waits about as long as the broker gives a client to authenticate.
+	// hashedMaxWaiting limits the logins that wait for their turn to hash a password. It applies to each pair of client network and
+	// listener. A longer queue would be useless: the last of these logins already waits about as long as the authentication timeout.
 	hashedMaxWaiting = 100
 )
 

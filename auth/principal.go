@@ -68,9 +68,12 @@ func (p Principal) WithGroups(names []string) (Principal, error) {
 	return p, nil
 }
 
-// GroupsToForward encodes the groups for another node, which decodes them with [Principal.WithForwardedGroups]. The other node
-// may run an earlier version of Barnabas, which compares group names with its ACLs byte by byte. So the names are sent as the
-// login spelled them. For a principal with a linked account, Groups is sent unchanged, and such an earlier version rejects it.
+// GroupsToForward encodes the groups for another node, which decodes them with [Principal.WithForwardedGroups].
+//
+// The other node may run an earlier version of Barnabas, which does not convert group names to their normal form before it compares them
+// with its ACLs. So the names are sent as the login spelled them.
+//
+// If p is linked to an account, the result is p.Groups unchanged. An earlier version rejects that value.
 func (p Principal) GroupsToForward() string {
 	_, spellings, hasSpellings := strings.Cut(p.Groups, spellingsMark)
 	if !hasSpellings || strings.HasPrefix(p.Groups, linkMark) {

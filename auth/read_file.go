@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// ReadFile reads a file whose path comes from a setting, such as a key store, a keytab or the keys of a token issuer.
-// Clients can change settings too, so ReadFile does not block and uses at most maxBytes of memory, whatever the path points
-// to. It reads only regular files, and only up to the size that the file had when it was opened.
+// ReadFile reads a file whose path comes from a setting, such as a key store, a keytab or the keys of a token issuer. A client that may
+// change settings could point the path at a pipe, a device or a huge file. So ReadFile reads only regular files of at most maxBytes, and
+// does not block on other files. If the file grows after it was opened, the new bytes are not read.
 func ReadFile(path string, maxBytes int64) ([]byte, error) {
 	// Check the file before opening it, because opening some devices has side effects. Check it again afterwards, because
 	// the path may point to another file by then.

@@ -96,9 +96,9 @@ type ScramOptions struct {
 	// Iterations returns the iteration count that the broker shows for users that do not exist.
 	// It should match the count of most existing users. If the function is nil or returns less than 4096, 4096 is used.
 	Iterations func() int32
-	// Pepper is the secret from which fake salts are derived. The broker sends a fake salt for a user that does not exist,
-	// so that clients cannot find out which users exist. Like a real salt, it must be the same in every attempt, so all brokers
-	// of a cluster should have the same Pepper. If it is empty, a random one is used.
+	// Pepper is the secret from which fake salts are derived. The broker sends a fake salt for a user that does not exist, so that
+	// clients cannot find out which users exist. A fake salt would be recognized if it differed between attempts, so all brokers of a
+	// cluster should have the same Pepper. If Pepper is empty, a random secret is used.
 	Pepper Secret
 	// Rand is the source of nonces. The default is crypto/rand.
 	Rand io.Reader
@@ -155,7 +155,7 @@ type scramExchange struct {
 	peer  Peer
 
 	started     bool
-	known       error // a reason, known since the first message, why the login must fail; nil if the proof decides
+	known       error // why the login must fail whatever the proof is, such as an unknown user; nil if the proof decides
 	credential  ScramCredential
 	identity    Identity
 	gs2Header   string
@@ -284,8 +284,8 @@ func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
 	if final.nonce != e.nonce && final.nonce != e.clientNonce+e.nonce {
 		return Step{}, &Failure{Reason: errors.New("the nonce is not the one that was agreed")}
 	}
-	// Some clients send the plain header "n,," here although their first message had an authorization id. That is safe to
-	// accept: the id has already been checked, and these clients use no channel binding.
+	// The field c= should repeat the header of the first message. Some clients send only "n,," here, although that header also had an
+	// authorization id. That is safe to accept: the id has already been checked, and these clients use no channel binding.
 	if c := string(final.channelBinding); c != "n,," && c != e.gs2Header {
 		return Step{}, &Failure{Reason: errors.New("the channel binding does not match the header of the first message")}
 	}

@@ -23,7 +23,8 @@ type ScramUser struct {
 	password   Secret // empty if the entry has only the salted password
 }
 
-// CheckPasswordLength is like the function of that name. It cannot check an entry that has only the salted password.
+// CheckPasswordLength returns an error if the user's password has fewer than minLength characters. If the operator has given only the
+// salted password, the length is unknown, and the result is nil.
 func (u *ScramUser) CheckPasswordLength(minLength int) error {
 	if password := u.password.Reveal(); password != "" {
 		return CheckPasswordLength(u.Name, password, minLength)

@@ -40,8 +40,9 @@ type Verdict struct {
 	// Expired is true if the connection is closed because its session has expired. Kafka's metric
 	// expired-connections-killed-count counts these connections.
 	Expired bool
-	// Code and Header are set on a CloseDelayed without Response, when the client sent an unexpected request during
-	// authentication. A caller that can build a response for that API may send one with this error code.
+	// Code and Header are set if the client has sent an unexpected request during authentication, and the gate cannot encode a response
+	// for that API. Do is then CloseDelayed, and Response is nil. The caller may build the response itself, from the request's Header and
+	// the error Code.
 	Code   protocol.ErrorCode
 	Header protocol.RequestHeader
 	// Rejected is set if the mechanism has rejected the client, and Response carries its error message. Rejected is the reason.
