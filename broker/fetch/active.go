@@ -17,16 +17,19 @@ import (
 //   - The session's [replication.Feed] reports that the partition has new offsets or a new role, or has been deleted.
 //   - The session's [readView] changes. All partitions become active then.
 //
-// Only a read makes a partition quiet; see fetch.updateActive. A partition that has returned records or an error stays active. So a
-// client that does not move its fetch offset gets the same result again, as from Apache Kafka. For the same reason, no records are lost
-// if a response is dropped because of a quota. Records are never sent without a read, and each read checks the client's permissions.
+// Only a read makes a partition quiet; see fetch.updateActive. A partition that has returned records or an error stays active, so the
+// next request reads it again. This has two effects. A client that does not move its fetch offset gets the same result again, as from
+// Apache Kafka. And if a response is dropped because of a quota, a later response has its records.
+//
+// A quiet partition cannot leak records after a change of the ACLs, because records are sent only after a read, and each read checks the
+// client's permissions.
 
 // readView holds everything that the result of a read depends on, apart from the partition itself and the client's settings for it.
 type readView struct {
 	version      int16
 	access       request.AccessView
 	replicaID    int32
-	replicaEpoch int64 // a restarted follower can join an ISR only after the partition has seen its new broker epoch
+	replicaEpoch int64 // changes when a follower restarts; each partition must see the new value before that follower can join its ISR
 	upTo         log.UpTo
 	rack         string
 	logFailures  int64 // how often a log or a data directory has failed
@@ -69,8 +72,8 @@ func (f *fetch) isSuperseded() bool {
 }
 
 // selectPartitions is called before each read. If the request has a session, it activates the partitions that have changed, and sets
-// f.partitions to the active partitions in the session's order. A full fetch keeps its own list, and so does a request that a later
-// request has superseded.
+// f.partitions to the active partitions in the session's order. It leaves f.partitions unchanged for a full fetch, and also if the
+// session has already received a later request.
 func (f *fetch) selectPartitions() {
 	s := f.session
 	if s == nil {
@@ -81,8 +84,9 @@ func (f *fetch) selectPartitions() {
 	if f.number != s.requests {
 		return
 	}
-	// We call Take before we look at the view. If the view changes after Take, for example with the ACLs, the call of Feed.Interrupt for
-	// that change ends the wait that follows this read. In the opposite order, we could miss the change.
+	// The view can change at any moment, for example with the ACLs. Such a change is followed by a call of Feed.Interrupt, and Take
+	// clears earlier interrupts. So we call Take first and compare the view afterwards: we either see the new view now, or the interrupt
+	// ends our next wait. In the opposite order, we could miss both.
 	s.taken = s.feed.Take(s.taken[:0])
 	for _, entry := range s.taken {
 		s.activate(entry.Owner.(*sessionPartition))
@@ -106,15 +110,16 @@ func (f *fetch) selectPartitions() {
 	}
 }
 
-// updateActive is called after each read. If the request has a session, it adds the partitions that were found to the session's feed. It
-// makes a partition quiet if the read found nothing new for the client.
+// updateActive is called after each read. If the request has a session, it makes the session's feed watch each partition that the read
+// has found on this broker. It makes a partition quiet if the read found nothing new for the client.
 //
 // It reports whether the response must be sent now, even without records. That is so if the request is superseded, or if a follower needs
 // one of these offsets at once:
 //
 //   - A new log start offset, because DeleteRecords waits until the followers have it.
 //   - The first high watermark after an error or an election.
-//   - Any new high watermark, if followers serve consumers (as in Apache Kafka, KAFKA-9731), or if [replication.Partition.IsAtMinISR].
+//   - Any new high watermark, if consumers may read from followers (as in Apache Kafka, KAFKA-9731).
+//   - Any new high watermark, if the ISR is at its minimum size. [replication.Partition.IsAtMinISR] explains why.
 func (f *fetch) updateActive() (urgent bool) {
 	s := f.session
 	if s == nil {

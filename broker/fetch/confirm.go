@@ -70,7 +70,8 @@ func (h *Handlers) replyWhenConfirmed(r *network.Request, resp *kmsg.ListOffsets
 		r.Reply(resp)
 	}
 	confirmation := h.Replicas.BeginConfirmationFor(r.Arrived, ends.partitions...)
-	// If the client has exceeded a quota, the connection must be paused before its next request starts. So we do not detach then.
+	// To detach means to wait in a new goroutine, so that the connection's next request can start. A client that has exceeded a quota
+	// must be paused before its next request, so its request does not detach.
 	mayDetach := !confirmation.IsSettled() && request.ThrottleMs(r) == 0
 	if !mayDetach || !h.detachedReplies.TryAcquire(1) {
 		reply(request.WaitForProof(r, confirmation, replication.MaxProofWait))

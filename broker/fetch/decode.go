@@ -9,8 +9,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 )
 
-// decode decodes the request and reserves its memory. It returns the session that the request continues, or nil. It also
-// applies the server's limit on long topic names that are repeated for many partitions.
+// decode decodes the request and reserves its memory. It returns the session that the request continues, or nil.
+//
+// A request names a topic once, but the broker may handle the name once for each partition. So decode rejects a request with very long
+// names and many partitions; see [network.Request.CheckRepeated].
 func (f *fetch) decode() (*session, error) {
 	err := f.req.Decode(f.r.Version, f.r.Body, network.SmallDecodeBytes)
 	if errors.Is(err, protocol.ErrRequestMemory) {
@@ -31,8 +33,9 @@ func (f *fetch) decode() (*session, error) {
 	return continued, f.reserveMemory(partitions, continued, f.req.ReplicaID >= 0)
 }
 
-// decodeLarge decodes a request that is too large to decode without a reservation. It counts the elements without allocating, reserves
-// their memory, and only then decodes them. Each topic and each forgotten partition is counted like a partition.
+// decodeLarge decodes a request that needs so much memory that the memory must be reserved first. It counts the request's elements
+// (topics, partitions and partitions to remove from the session) without allocating. It then reserves fetchPartitionMemory for each
+// element, and only then decodes the request.
 func (f *fetch) decodeLarge() (*session, error) {
 	r := f.r
 	estimate, err := schema.Check(r.Key, r.Version, r.Body, schema.Limits{})

@@ -29,8 +29,9 @@ func (f *fetch) checkFollower(image *metadata.Image, p *fetchPartition, role *re
 	return nil
 }
 
-// shouldDelayFollowerError reports whether a follower's fetch should wait instead of getting err now. If so, it sets f.held. See
-// earlyFollowerHold.
+// shouldDelayFollowerError reports whether a follower's fetch should wait instead of getting err now. That is so for up to
+// earlyFollowerHold if the follower knows a newer leader epoch than this broker. If the result is true, shouldDelayFollowerError has set
+// f.held.
 func (f *fetch) shouldDelayFollowerError(err error) bool {
 	if !f.replica || f.late.Load() || !errors.Is(err, protocol.ErrUnknownLeaderEpoch) || time.Now().After(f.holdUntil) {
 		return false

@@ -53,11 +53,11 @@ type fetch struct {
 	starved bool // the last read left out records, because there was no memory to convert or copy them
 	ended   bool
 
-	lentBytes int64 // memory reserved for the object store's blocks that the last read uses; see reserveRemoteBlock
+	lentBytes int64 // memory reserved for downloaded blocks that the last read keeps in use; see reserveRemoteBlock
 
-	// If a consumer's position is beyond the end of a partition, the leadership must be confirmed first; see checkBeyondEnd. confirmation
-	// is the result, once it is known. If the last read found the confirmation still in progress, confirming is a channel that is closed
-	// at its end. Otherwise both are nil.
+	// Before the broker rejects a consumer's position as beyond the end of a partition, it must confirm that it still leads; see
+	// checkBeyondEnd. While that confirmation is in progress, the field confirming is a channel that is closed when the confirmation
+	// ends. Afterwards, the field confirmation holds the result. Both are nil if the request needs no confirmation.
 	confirmation *replication.Confirmation
 	confirming   <-chan struct{}
 	// lacksProof is set if the last read withheld the end of a partition because the leadership is unproven; see withhold.
@@ -78,13 +78,13 @@ type fetchBuffers struct {
 type fetchPartition struct {
 	key                fetchKey
 	name               string // the topic's name; also set if the key identifies the topic by id
-	fetchOffset        int64  // the client's offset, until fetch.readDownConverted moves it past batches without records
+	fetchOffset        int64  // where the read starts: the client's offset, unless fetch.readDownConverted has advanced it
 	logStartOffset     int64
 	partitionMaxBytes  int32
 	currentLeaderEpoch int32
 	lastFetchedEpoch   int32
 	member             *sessionPartition // nil without a session
-	noted              bool              // this follower's fetch offset has been reported to the partition
+	noted              bool              // fetch.reportFollowerOffset has already run for this partition in this request
 }
 
 // fetchResult is the result of reading one partition.
@@ -104,7 +104,7 @@ type fetchResult struct {
 
 	isRemote  bool            // the records come from the object store, so waiting would not add to them
 	pending   <-chan struct{} // if not nil, the read needs a download or a confirmation; closed when that has ended
-	isBlocked bool            // the records in the log cannot be served now, so they must not end a wait
+	isBlocked bool            // the log's records cannot be served now, so they do not count toward the client's minimum of bytes
 }
 
 var fetches = sync.Pool{New: func() any { return &fetch{fetchBuffers: new(fetchBuffers)} }}
@@ -150,8 +150,8 @@ func (h *Handlers) HandleFetch(r *network.Request) {
 	f.tryComplete()
 }
 
-// release returns the memory of a completed request to the pool. If the request has waited, only its buffers are reused, because a timer
-// or a waiter may still call a method of f. Such a call sees f.ended, and does not touch the buffers.
+// release returns the memory of a completed request to the pool. If the request has waited, a timer or a waiter may still call a method
+// of f. So f itself is not reused then, and its buffers move to a new fetch. The late call sees f.ended, and does not touch the buffers.
 func (f *fetch) release() {
 	b := f.fetchBuffers
 	b.req.Reset()
@@ -270,8 +270,8 @@ func (f *fetch) openSession(session *session) protocol.ErrorCode {
 	if len(session.partitions) == 0 {
 		// The session has no partitions left and ends. Partitions that the request names are served without a session.
 		f.h.sessions.remove(id, f.r.Session.Principal)
-		// If this is a follower, it may now fetch over another connection, and this one may be closed as idle. That must not count as a
-		// disconnect of the follower.
+		// Forget which follower uses this connection. The follower may now fetch over another connection, and this connection may be
+		// closed as idle. The broker would otherwise conclude that the follower has disconnected.
 		f.c.Follower.Store(0)
 		return protocol.None
 	}
@@ -327,8 +327,8 @@ func (f *fetch) createSession(usesIDs bool) {
 	f.number = 1
 }
 
-// anyPartitionReadable reports whether at least one partition exists on this broker and may be read by the client. Only then does Apache
-// Kafka fail a request with an unknown isolation level.
+// anyPartitionReadable reports whether at least one partition exists on this broker and may be read by the client. Apache Kafka notices
+// an unknown isolation level only if there is such a partition, and HandleFetch does the same.
 func (f *fetch) anyPartitionReadable() bool {
 	if !f.full {
 		f.selectPartitions()

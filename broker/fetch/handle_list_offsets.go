@@ -131,8 +131,8 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 // like bytes of the response, which limits the work that repeated partitions can cause.
 const segmentLookBytes = 256
 
-// listOffset looks up the offset for one partition, and puts it into out. If the result reveals the end of the partition and needs a
-// confirmation, listOffset adds the partition to ends. duplicate says that the request names the partition more than once.
+// listOffset looks up the offset for one partition, and puts it into out. If the result may be sent only after the leadership is
+// confirmed, listOffset adds the partition to ends. The argument duplicate is true if the request names the partition more than once.
 func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.ListOffsetsRequestTopicPartition, req *kmsg.ListOffsetsRequest,
 	ends *reportedEnds, duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
 	// Other brokers request offsets to compute the lag of groups. ClusterAction already lets them copy the records, so it is
@@ -168,9 +168,9 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	case req.IsolationLevel == 1:
 		upTo = log.UpToLastStable
 	}
-	// The high watermark of a new leader can be lower than what the previous leader has committed, and must not be reported then
-	// (KIP-207). We check that before we read the high watermark. Otherwise we could read a low value, and then find the leader caught
-	// up.
+	// A new leader's high watermark can at first be lower than the offset that the previous leader has committed. Until the new leader
+	// has caught up, it must not report its high watermark (KIP-207). We call IsCaughtUp before we read the high watermark. In the
+	// opposite order, the leader could catch up between the two steps, and we would report the low value.
 	isCaughtUp := upTo == log.UpToLogEnd || partition.IsCaughtUp()
 	needsProof := !r.ByFollower && !protocol.HasTag(&asked.UnknownTags, protocol.TagUnconfirmed)
 	mayReportEnd := needsProof && (asked.Timestamp >= log.TimestampLatest || asked.Timestamp == log.TimestampMax)
@@ -207,7 +207,8 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if asked.Timestamp == log.TimestampLatest {
 		out.LeaderEpoch = role.LeaderEpoch
 	}
-	// A follower that starts its log at this offset also needs the state of the producers; see protocol.TagProducers.
+	// A follower can use this request to find the offset at which it starts an empty log. It will never see the earlier records, so it
+	// also asks for the state of the idempotent producers; see protocol.TagProducers.
 	if protocol.HasTag(&asked.UnknownTags, protocol.TagProducers) && !h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() {
 		return replication.AttachProducers(l, out)
 	}

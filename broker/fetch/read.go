@@ -30,8 +30,8 @@ func (f *fetch) readAllPartitions() bool {
 	f.r.Scratch, f.starved, f.lentBytes = f.r.Scratch[:0], false, 0
 	f.confirming, f.lacksProof = nil, false
 	image := f.h.Image()
-	// A request without partitions has nothing to wait for, with two exceptions. In an incremental fetch, the list is empty if all
-	// partitions of the session are quiet. And the request of a follower's session always waits.
+	// A request without partitions normally gets its response at once. There are two exceptions, which wait. One is an incremental fetch:
+	// its list is empty because all partitions of the session are quiet. The other is any request in a follower's session.
 	enough := len(f.partitions) == 0 && (f.session == nil || (f.full && !f.hasFollowerSession()))
 	left, got, found := f.maxBytes, int64(0), int64(0)
 	isPending := false
@@ -73,8 +73,9 @@ func (f *fetch) readAllPartitions() bool {
 		size := int64(max(0, res.out.RecordsSize))
 		got += size
 		isPending = isPending || res.pending != nil
-		// A negative MaxBytes must reach the first partition that is really read; see handleNegativeSizeLimit. So a rejected partition
-		// must not raise left to 0.
+		// If the request's MaxBytes is negative, the first partition that is really read must see the negative value; see
+		// handleNegativeSizeLimit. The max below would replace that value by 0, so we skip it for a partition that is unknown or not
+		// authorized.
 		if !res.rejected {
 			left = max(0, left-size)
 		}
@@ -159,8 +160,8 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if most < 0 {
 		return f.handleNegativeSizeLimit(l, p, res)
 	}
-	// With a hard limit (v0–v2) the first batch is still read whole. After conversion it is truncated at the limit, and the truncated
-	// message makes the client ask for more.
+	// Clients of v0–v2 must not get more bytes than their limit. We still read the whole first batch, because it has to be converted.
+	// downConvert then truncates the result at the limit. The truncated message tells the client that it must ask for more bytes.
 	data, err := f.readLog(l, p, res, most, minOneBatch || (f.hardLimit && most > 0))
 	if err != nil {
 		return err
@@ -254,8 +255,8 @@ func (f *fetch) setAbortedTransactions(out *protocol.FetchResponsePartition, abo
 func (f *fetch) authorizeAndFindPartition(image *metadata.Image, p *fetchPartition) (*replication.Partition, error) {
 	name := p.name
 	if (f.session != nil && f.session.usesIDs) || f.r.Version >= 13 {
-		// A topic id stays bound to the name that it had when the client first requested it. If the topic is deleted later,
-		// the error comes from looking up that name: the name no longer exists, or it now has another id.
+		// p.name is the name that the topic id had when the client first requested it. If the topic has been deleted since, we continue
+		// with that name. The lookup below then fails, because no topic has the name, or because a new topic with another id has it.
 		if topic := image.TopicByID(p.key.id); topic != nil {
 			name = topic.Name
 			p.name = name // the name may have been unknown until now, and fetch.park looks the partition up by name
@@ -308,9 +309,9 @@ func (f *fetch) copyRegion(res *fetchResult) (err error) {
 // copyLargeRegion is like copyRegion, for a large region that sendfile cannot send because it is encrypted or comes from the object
 // store. It reserves memory for the copy, and copies fewer batches if memory is short.
 //
-// A client takes a response without records and without an error to mean that there are no records (KIP-74). So if minOneBatch is true,
-// the partition gets a small read of at least one batch even if the client has used up its share of the memory. If that batch is too
-// large, or the broker has no memory left at all, the fetch waits once for memory if it can. It then gets KAFKA_STORAGE_ERROR, which
+// A client concludes from an empty response that there are no records (KIP-74). So if minOneBatch is true, copyLargeRegion copies at
+// least one batch, even if the client has used up its share of the memory. That fails if the batch is too large, or if the broker has no
+// memory left at all. A fetch that may still wait then tries once more after starvedWait. Any other fetch gets KAFKA_STORAGE_ERROR, which
 // clients retry.
 func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult, minOneBatch bool) error {
 	if _, err := f.reserveRegion(l, p, res, 0); err != nil {
@@ -333,9 +334,11 @@ func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult,
 	return f.copyRegion(res)
 }
 
-// reserveRegion reserves the memory for a copy of res.region. next is the offset after the region's records. If there is too little
-// memory, reserveRegion sets f.starved, and replaces the region with a shorter or an empty one. It returns the offset after the shorter
-// region, and otherwise next.
+// reserveRegion reserves the memory for a copy of res.region. If there is too little memory, it sets f.starved, and replaces the region
+// with a shorter or an empty one.
+//
+// The argument next is the offset after the region's records. reserveRegion returns it unchanged, unless it has read a shorter region. It
+// then returns the offset after that region.
 func (f *fetch) reserveRegion(l *log.Log, p *fetchPartition, res *fetchResult, next int64) (int64, error) {
 	size := res.region.Size()
 	granted := f.r.ReserveConverted(size)
@@ -352,7 +355,8 @@ func (f *fetch) reserveRegion(l *log.Log, p *fetchPartition, res *fetchResult, n
 	return next, err
 }
 
-// readFewer reads a partition again, with a limit of most bytes, but at least one batch. The caller must have released res.region.
+// readFewer reads a partition again, with the lower size limit most. It returns at least one batch, even if that batch is larger. The
+// caller must have released res.region.
 func (f *fetch) readFewer(l *log.Log, p *fetchPartition, res *fetchResult, most int) (next int64, err error) {
 	data, err := f.readLog(l, p, res, most, true)
 	res.region, res.nextOffset = data.Region, data.NextOffset
@@ -363,23 +367,25 @@ func (f *fetch) readFewer(l *log.Log, p *fetchPartition, res *fetchResult, most 
 // maxEmptyReads limits how often one fetch reads further batches because down-conversion left no records.
 const maxEmptyReads = 10_000
 
-// overflow is the header of a fake message that claims to be larger than any response. Apache Kafka sends it if conversion left no
-// records, and we send it after maxEmptyReads. The client then asks for more bytes next time.
+// overflow is the header of a fake message that claims to be larger than any response. A client that receives it asks for more bytes next
+// time. Apache Kafka sends it whenever conversion leaves no records. We first try the following batches, and send it only after
+// maxEmptyReads such attempts.
 var overflow = [...]byte{255, 255, 255, 255, 255, 255, 255, 255, 127, 255, 255, 255}
 
 // readDownConverted down-converts the records for a client of Fetch v0–v3. Control records do not exist in the old formats and are
 // dropped. If no records are left, readDownConverted continues with the following batches, because an empty response would not let
 // the client advance its offset.
 //
-// It moves p.fetchOffset past the batches that left no records. A fetch that then waits does not count their bytes as
-// available, and does not convert them again. These versions have no sessions, so the offset lasts for one request.
+// It moves p.fetchOffset past the batches that left no records. Otherwise a fetch that waits afterwards would count those batches as
+// available data, and convert them again. The change does not affect later requests, because these versions have no sessions.
 func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResult, next int64, most int, minOneBatch bool) error {
 	if !f.h.Config().TopicDownConversion(f.h.Image().Config(metadata.TopicResource, p.name)) {
 		return protocol.ErrUnsupportedVersion
 	}
 	for range maxEmptyReads {
-		// If memory is short, reserveRegion shortens the region, but most stays the same. Responses of v0–v2 are truncated at most bytes.
-		// With a lower value the first message could be truncated, and the client would conclude that it exceeds its fetch size.
+		// If memory is short, reserveRegion shortens the region. We must not lower the size limit (the variable most) to match, because
+		// downConvert truncates responses of v0–v2 at that limit. If it truncated the first message, the client would wrongly conclude
+		// that the message exceeds its fetch size.
 		var err error
 		if next, err = f.reserveRegion(l, p, res, next); err != nil || res.region.Size() == 0 {
 			return err

@@ -26,14 +26,15 @@ import (
 // back. If we redirected it again each time, it would never get a record. So each connection remembers its last redirection for each
 // partition. If the consumer comes back, a leader serves it, and a follower returns an error.
 //
-// Invariant: a connection is never redirected twice in a row for a partition. There are two exceptions: the consumer's offset has grown
-// in between, or the second redirection goes to a follower that has registered later, for example after a restart.
+// Invariant: a connection is never redirected twice in a row for a partition. There are two exceptions. The consumer's offset may have
+// grown in between, which shows that it has read records. Or the second redirection may go to a follower with a higher broker epoch, for
+// example because the follower has restarted.
 
 const (
 	// redirectPause is the minimum time before a consumer is redirected again, if it has come back without reading from the follower.
 	redirectPause = 10 * time.Second
-	// A consumer that cannot reach its follower may lose much time before it comes back. Its pause then grows by lostTimeFactor times the
-	// lost time, and at most by maxExtraPause.
+	// A consumer that cannot reach its follower may spend a long time on the attempt before it comes back to the leader. Its pause is
+	// then extended by that time multiplied by lostTimeFactor, but at most by maxExtraPause.
 	lostTimeFactor = 10
 	maxExtraPause  = 30 * time.Minute
 	// redirectSlots limits the redirections that one connection remembers. Partitions are hashed to slots. If two partitions share a
@@ -61,8 +62,9 @@ type redirections struct {
 type redirection struct {
 	pauseFrom time.Time // when redirectPause begins; in the future if the pause has been extended
 	offset    int64     // the fetch offset at which the client was redirected; -1 once the pause has been extended
-	// brokerEpoch is the broker epoch of the follower. It never falls. Otherwise two partitions that share the slot and have different
-	// followers could allow each other's redirections forever.
+	// brokerEpoch is the highest broker epoch among the followers to which this slot has redirected. A follower with a higher epoch may
+	// get a redirection even during the pause. If we stored only the latest epoch, two partitions that share the slot and have different
+	// followers could take turns, and be redirected forever.
 	brokerEpoch int64
 	key         redirectKey // the partition that was redirected; other partitions may share its slot
 	isServed    bool        // this broker has served that partition since the redirection
@@ -186,8 +188,9 @@ func (all *redirectedClients) count() {
 	most := all.memory.Limit()
 	for _, c := range all.open {
 		own := held.HeldBy(c.owner)
-		// Other clients can exceed their shares between two calls of count. We cap their usage here, because it would otherwise leave no
-		// share for this client.
+		// A client's share is a part of the memory that the other clients leave free. Between two calls of count, the others can exceed
+		// their own shares and fill the whole limit, which would leave nothing for this client. So we count at most 7/8 of the limit as
+		// theirs.
 		others := min(held.Held()-own, most/8*7)
 		c.sent.lacksMemory.Store(own > limit.Share(most, others, limit.CannotWait))
 	}
@@ -215,27 +218,28 @@ func (f *fetch) redirectToFollower(image *metadata.Image, partition *replication
 		return false
 	}
 	res.followerEpoch = image.Broker(nearest).Epoch
-	// Some clients follow a redirection, but soon ask the leader again: kafka-python does so after each response of its follower.
-	// Such a client is redirected again at once. If the leader served it for the rest of the pause, most of its records would
-	// cross zones.
+	// A client that has come back from a redirection is normally served here until the pause ends. But some clients do read from the
+	// follower, and still ask the leader again: kafka-python does so after each response of its follower. Such a client does not count as
+	// having come back, and is redirected again at once. Otherwise most of its records would come from the leader, in another zone.
 	key := p.redirectKey()
 	res.hasComeBack = f.redirections().isPending(key.slot(), res.followerEpoch) && !f.redirections().hasReadElsewhere(key, p.fetchOffset)
 	if res.hasComeBack || f.redirections().lacksMemory.Load() {
 		return false
 	}
-	// The follower may not know the present high watermark yet. Send it now, so that the consumer does not find an earlier end there.
+	// The follower may not know the present high watermark yet. Send it to the follower now. Otherwise the follower could tell the
+	// consumer that the partition ends earlier than this response says.
 	partition.SendHighWatermark(nearest)
 	res.out.PreferredReadReplica = nearest
 	f.setResponseOffsets(&res.out, l)
 	return true
 }
 
-// redirectToLeader is called after a consumer's read has failed with err. If this broker is not the leader, and the leader could do
-// better, the consumer is sent there. An error alone would not achieve that: franz-go and KafkaJS stay with their follower after an
-// error, and several clients reset their offset after OFFSET_OUT_OF_RANGE.
+// redirectToLeader is called after a consumer's read has failed with err. If this broker is not the leader, and the read might succeed at
+// the leader, it redirects the consumer to the leader. An error alone would not make the consumer go there: franz-go and KafkaJS stay
+// with their follower after an error, and several clients reset their offset after OFFSET_OUT_OF_RANGE.
 //
-// It returns the leader to name as the preferred read replica, or -1, and the error for the response. The error is nil if the response is
-// only a redirection.
+// The first result is the leader's id for the field PreferredReadReplica, or -1 if there is no redirection. The second result is the
+// error for the response. It is nil if the response is only a redirection.
 func (f *fetch) redirectToLeader(image *metadata.Image, p *fetchPartition, res *fetchResult, err error) (int32, error) {
 	state := image.Partition(protocol.TopicPartition{Topic: p.name, Partition: p.key.partition})
 	if state == nil || (res.source != nil && res.source.Role().Leader == f.h.NodeID) {
@@ -251,8 +255,8 @@ func (f *fetch) redirectToLeader(image *metadata.Image, p *fetchPartition, res *
 	if state.Leader == f.h.NodeID || !f.canReach(image, state.Leader) {
 		return -1, err
 	}
-	// We do not redirect a client without a rack to a follower, so it probably came here with old metadata. It needs the error to refresh
-	// its metadata.
+	// This client has no rack, so no leader has redirected it here. It probably came because its metadata is outdated. We keep the error,
+	// because the error makes the client refresh its metadata.
 	if f.rack == "" {
 		return state.Leader, err
 	}
@@ -280,7 +284,8 @@ func (f *fetch) canReach(image *metadata.Image, id int32) bool {
 // the client with its partitions, and so not for a throttled response.
 func (f *fetch) noteRedirections() {
 	now := f.h.Clock.Now()
-	// Extend the pauses first. Otherwise another partition in the same slot could end the pause in the loop below.
+	// This loop extends pauses, and must run before the next loop, in which noteServed deletes the redirections whose pause has ended. In
+	// a single loop, one partition could delete a redirection before another partition in the same slot has extended its pause.
 	for i := range f.results {
 		res, p := &f.results[i], &f.partitions[i]
 		if res.hasComeBack && !res.isAtEnd {
@@ -290,13 +295,14 @@ func (f *fetch) noteRedirections() {
 	for i := range f.results {
 		res, p := &f.results[i], &f.partitions[i]
 		switch {
-		case res.hasComeBack && res.out.PreferredReadReplica >= 0: // a follower has sent an error, and may redirect again next time
+		case res.hasComeBack && res.out.PreferredReadReplica >= 0: // this follower has sent an error this time, so next time it may redirect without one
 			f.redirections().forget(p.redirectKey().slot())
 		case res.out.PreferredReadReplica >= 0:
 			f.redirections().noteSent(p.redirectKey(), p.fetchOffset, res.followerEpoch, now)
 		case res.hasComeBack, res.out.RecordsSize > 0 && f.c.Redirections.Load() != nil:
-			// The leader also serves a client while the follower lacks its offset. Those records raise the offset too, and must
-			// not look like a read from the follower.
+			// Record that this broker has served the records, even if the client has not come back from a redirection. For example, the
+			// leader serves a client whose offset the follower does not have yet. The client's offset then grows, and hasReadElsewhere
+			// would otherwise conclude that the client has read from the follower.
 			f.redirections().noteServed(p.redirectKey(), now)
 		}
 	}

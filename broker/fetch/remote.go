@@ -28,7 +28,8 @@ func (f *fetch) reserveRemoteBlock(res *fetchResult) bool {
 	if res.region.Size() < size/2 {
 		return false
 	}
-	// If only a part of the size is granted, we give that part back, because the caller needs the memory for its copy.
+	// ReserveConverted may grant less than the size of the block. We then undo the reservation with HoldConverted, because the caller
+	// needs that memory for its copy.
 	if f.r.ReserveConverted(size) < size {
 		f.r.HoldConverted(f.lentBytes + int64(len(f.r.Scratch)))
 		return false

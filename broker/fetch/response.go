@@ -38,7 +38,8 @@ func (f *fetch) addResponsePartition(i int) *protocol.FetchResponsePartition {
 
 // reply sends the response, with the results of the last read.
 func (f *fetch) reply() {
-	// Check the quota before anything records that the client has received these results.
+	// Check the quota first. The steps below record that the client has received these results, which is not true of a throttled
+	// response.
 	if f.chargeOrThrottle() {
 		f.replyThrottled()
 		return
@@ -57,7 +58,8 @@ func (f *fetch) reply() {
 	f.encodeAndSend()
 }
 
-// noteReading records what the consumer gets from each partition, for the notices about its group; see package reading.
+// noteReading tells package reading what the consumer gets from each partition. The broker uses that to notice problems of consumer
+// groups, such as a consumer that is stuck.
 func (f *fetch) noteReading() {
 	conn := request.ReadingOf(f.r)
 	if conn == nil {
@@ -65,8 +67,8 @@ func (f *fetch) noteReading() {
 	}
 	response := f.h.Readings.Begin(conn, f.r.Received)
 	defer response.End()
-	// To save work, a partition that is at its end is noted only once a second. A session must note it each time, because the partition
-	// now becomes quiet and is not read again.
+	// To save work, we record only once a second that a partition is at its end. In a session we must record it every time, because the
+	// partition now becomes quiet, and later requests do not read it.
 	notesEnds := response.IsComplete || f.session != nil
 	for i := range f.results {
 		res, result := &f.results[i], reading.AtEnd
@@ -181,7 +183,8 @@ func (f *fetch) encodeAndSend() {
 	for i := range f.resp.Partitions {
 		r.CountCode(f.resp.Partitions[i].ErrorCode)
 	}
-	// Record the topic of each error for the table of clients. Explain ignores the errors that failPartition has already recorded.
+	// The broker shows operators the recent errors of each client. Record the topic of each error for that purpose. Explain ignores the
+	// errors that failPartition has already recorded.
 	if len(r.Outcome.Errors) > 0 {
 		rest := f.resp.Partitions
 		for _, t := range f.resp.Topics {

@@ -79,7 +79,7 @@ type sessionPartition struct {
 	logStartOffset int64
 	entry          *replication.FeedEntry // in the session's feed; nil until the partition has been found on this broker
 	rank           request.Rank           // the partition's place in session.order
-	notedBy        int64                  // the last request (fetch.number) that has reported the follower's fetch offset
+	notedBy        int64                  // the fetch.number of the last request for which fetch.reportFollowerOffset has run
 	isActive       bool                   // Invariant: an active partition is in session.active
 	isRemoved      bool                   // the client has removed the partition, but a request may still refer to it
 
@@ -211,8 +211,8 @@ func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal,
 	return session
 }
 
-// freeMemoryLocked evicts other sessions until the session claimant can grow by the given number of bytes. It reports whether it has
-// succeeded.
+// freeMemoryLocked makes room for a session (the claimant) to grow by the given number of bytes. It evicts other sessions if necessary,
+// and reports whether there is enough room now.
 func (s *sessionCache) freeMemoryLocked(now time.Time, claimant *session, bytes int64) bool {
 	for s.memory.Held()+bytes > s.memory.Limit() {
 		if !s.evictLocked(now, claimant, sessionBytes, bytes) {

@@ -66,16 +66,17 @@ func (s *sessionCache) chargeLocked(session *session, slots, bytes int64) {
 	}
 }
 
-// evictLocked removes one session, because the session claimant needs the given amount of the resource r. It reports whether it has found
-// a session to remove. It takes the first of these that exists:
+// evictLocked removes one session to make room for another session, the claimant. The claimant needs the given amount of the resource r.
+// evictLocked reports whether it has found a session to remove. It tries these rules in order:
 //
-//   - The session that has been unused for the longest time, if that time is at least sessionEvictionAge.
-//   - A consumer's session of the holder that uses the most. This applies if the claimant is a follower, or if the claimant's holder
-//     would still use less than that holder after it got the amount.
-//   - If a slot is needed, the smallest session that is older than sessionEvictionAge and has fewer partitions than the claimant
-//     (KIP-227).
+//   - Evict the session that has been unused for the longest time, if that time is at least sessionEvictionAge.
+//   - Evict a consumer's session that belongs to the holder with the highest usage. A follower may always claim such a session's place. A
+//     consumer may do so only if its own holder, with the new amount added, would still use less than that holder.
+//   - If the claimant needs a slot, evict the smallest session that is older than sessionEvictionAge and has fewer partitions than the
+//     claimant (KIP-227).
 //
-// Apache Kafka lacks the second rule for consumers: there, a client that opens a session with each request takes all slots.
+// In Apache Kafka, the second rule does not exist between consumers. So a client that opens a session with each request can take all
+// slots there.
 func (s *sessionCache) evictLocked(now time.Time, claimant *session, r resource, amount int64) bool {
 	var idlest, greediest, smallest *session
 	for _, c := range s.byID.All() {
@@ -135,8 +136,8 @@ func competingHolders(a, b *session) (ofA, ofB *holder) {
 	return a.holders.network, b.holders.network
 }
 
-// yieldsShareTo reports whether f may be evicted, even if it is in use, for a claimant that needs an amount of the resource r. This is
-// the second rule of evictLocked.
+// yieldsShareTo reports whether the second rule of evictLocked allows the eviction of f, even if f is in use. The claimant needs the
+// given amount of the resource r.
 func (f *session) yieldsShareTo(claimant *session, r resource, amount int64) bool {
 	if f.isOfFollower() {
 		return false
@@ -146,8 +147,8 @@ func (f *session) yieldsShareTo(claimant *session, r resource, amount int64) boo
 }
 
 // yieldsToLarger reports whether f must give its slot to a claimant with more partitions. A follower never gives its slot to a consumer.
-// Between different holders, the slot moves only to the holder with fewer slots. Otherwise a client could take all slots by opening large
-// sessions.
+// If the two sessions have different holders, the claimant's holder must also have fewer slots than f's holder. Otherwise a client could
+// take all slots by opening large sessions.
 func (f *session) yieldsToLarger(claimant *session) bool {
 	if f.size >= claimant.size || (f.isOfFollower() && !claimant.isOfFollower()) {
 		return false

@@ -57,8 +57,10 @@ func (h *Handlers) OpenStream(r *network.Request, in adminapi.ReplicaStream) err
 }
 
 // isAllowed reports whether the principal may replicate now. It is called for each frame in both directions, because the ACLs can change
-// while the stream is open. If only a dry run of the ACLs would let the principal pass, isAllowed returns false. The follower then uses
-// Fetch, where each denial is recorded.
+// while the stream is open.
+//
+// In dry run mode (acl.Options.DryRun), a denied operation is normally recorded and then allowed. isAllowed still returns false for it.
+// The follower then falls back to Fetch requests, which are allowed and record each denial.
 func (s *stream) isAllowed() bool {
 	if s.h.Decide(s.opened, acl.ClusterAction, acl.Cluster()).Denied() {
 		s.h.Authorize(s.opened, acl.ClusterAction, acl.Cluster()) // logs and audits the denial

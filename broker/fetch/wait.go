@@ -59,8 +59,9 @@ func (f *fetch) park() bool {
 		}
 	}
 	missing, available := f.minBytes, int64(0)
-	// A follower's session wakes at the first new byte, because the leader must look at each change. It does not count the bytes that are
-	// already in the logs, because a throttled follower may not get them.
+	// A fetch in a follower's session wakes at the first new byte, whatever its minimum of bytes is, because the leader must look at each
+	// change. Further down, we also skip availableBytes for such a fetch: a throttled follower may not get the bytes that are already in
+	// the logs, so they must not end its wait.
 	if f.hasFollowerSession() {
 		missing = 1
 	}
@@ -114,8 +115,8 @@ func (f *fetch) availableBytes() int64 {
 		if hosted == nil || f.results[i].isBlocked || (f.session != nil && f.results[i].isAtEnd) {
 			continue
 		}
-		// If the log has been closed since a successful read, that may have happened before the waiter was registered, and nothing would
-		// wake the waiter. We then report enough bytes, so that the request reads again.
+		// The read may have succeeded although the log is closed now. If the log was closed before the waiter was registered, nothing
+		// will wake the waiter. So in that case we report enough bytes, which makes the request read again.
 		if l, err := hosted.Log(); err == nil {
 			sum = request.AddReadableBytes(sum, l, p.fetchOffset, f.upTo, int64(p.partitionMaxBytes))
 		} else if f.results[i].out.ErrorCode == protocol.None {

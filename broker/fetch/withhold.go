@@ -18,32 +18,36 @@ import (
 // records, no offsets and no error. The other partitions are served as usual. We cannot leave the partition out, because the Java client
 // would then discard the whole response. See docs/decisions/0018-confirmed-leadership.md.
 
-// leaderLookupInterval is how long responses withhold an end before the connection gets errUnconfirmed once. The interval then starts again.
+// leaderLookupInterval is the time between two errors for a connection whose responses keep withholding an end. After this time, one
+// response carries NOT_LEADER_OR_FOLLOWER (errUnconfirmed), and the interval starts again.
 //
 // If a broker reaches no other node, either the other nodes are down, or the broker is cut off and has been replaced. It cannot tell
-// which. So its consumers must look for a new leader from time to time, and this is the only error that makes every client do so. With
-// the default settings, the first error comes after the broker's session with the controller has expired. Closing the connection would
-// work too, but programs such as kcat exit when they lose their last connection.
+// which. So its consumers must look for a new leader from time to time. NOT_LEADER_OR_FOLLOWER is the only error code that makes every
+// client do so. Closing the connection would work too, but programs such as kcat exit when they lose their last connection.
+//
+// With the default settings, the first error comes after the broker's session with the controller has expired. By then, the controller
+// can have elected a new leader for the consumer to find.
 const leaderLookupInterval = 5 * time.Second
 
 // rejectionWait is how long a fetch without records may wait for a rejectionProof, even if the client has asked for a shorter wait.
 const rejectionWait = 2 * time.Second
 
-// maxRejectionProofs limits how many rejectionProofs are in progress on the broker. Each connection has at most one. That alone is no
-// limit, because a proof can continue for seconds after its connection has closed.
+// maxRejectionProofs limits how many rejectionProofs are in progress on the broker. Each connection has at most one, but a proof can
+// continue for seconds after its connection has closed. So without this limit, a client could start any number of proofs by reconnecting.
 const maxRejectionProofs = 1024
 
-// proofWaits is the state of one connection whose fetches have lacked a proof.
+// proofWaits is the state that a connection keeps once one of its fetches has needed a proof of leadership that the broker did not have.
 type proofWaits struct {
 	mu sync.Mutex
-	// withheldSince is when the responses began to withhold an end because a leadership is unproven. It is zero if the last response has
-	// withheld no end for that reason.
+	// withheldSince is when the connection's responses began to withhold an end for lack of a proof. It is zero if the last response did
+	// not do so.
 	withheldSince time.Time
-	// rejection is the proof that is in progress or has not been used yet, or nil. It belongs to the connection because a request can end
-	// before its proof, for example if other partitions have records. The next request then uses the proof.
+	// rejection is the connection's current rejectionProof, which is either in progress, or finished and not used yet. It is nil if there
+	// is none. The connection keeps it because a fetch can get its response before the proof has finished, for example if other
+	// partitions have records. The next fetch then uses the proof.
 	rejection *rejectionProof
 
-	waiter atomic.Pointer[replication.Waiter] // wakes the last fetch that has waited for rejection
+	waiter atomic.Pointer[replication.Waiter] // wakes the fetch that is waiting for the rejectionProof to finish
 }
 
 func (w *proofWaits) wake() {
@@ -52,9 +56,14 @@ func (w *proofWaits) wake() {
 	}
 }
 
-// rejectionProof is a confirmation that this broker still leads the partitions in which a consumer's positions are beyond the end. The
-// broker needs it before it rejects these positions. It is valid only for the positions that the consumer had before the confirmation
-// began, because a later position could come from a leader that was elected afterwards.
+// rejectionProof is a confirmation of leadership that the broker needs before it rejects a consumer's position.
+//
+// A consumer may fetch at a position beyond the end of the log. The broker normally rejects that with OFFSET_OUT_OF_RANGE, or reports
+// that the logs have diverged. But the consumer may have got its position from a newer leader that this broker does not know of. So the
+// broker first confirms that it still leads.
+//
+// The proof is valid only for the positions that the consumer had when the confirmation began. A later position could come from a leader
+// that was elected after the confirmation.
 type rejectionProof struct {
 	positions    uint64 // a hash of these positions; see positionsBeyondEnd
 	done         chan struct{}
@@ -78,9 +87,11 @@ func (f *fetch) proofWaits() *proofWaits {
 	return f.c.ProofWaits.Load().(*proofWaits)
 }
 
-// withhold removes the offsets from a result, so that it says nothing about the end of the partition. reason is the error from
-// [replication.Partition.CheckFetchedEnd] or from checkBeyondEnd. withhold returns errUnconfirmed if the client should look for another
-// leader: there is a sign of a successor, or the leadership has been unproven for leaderLookupInterval. Otherwise it returns nil.
+// withhold removes the offsets from a result, so that it says nothing about the end of the partition. The argument reason is the error
+// from [replication.Partition.CheckFetchedEnd] or from checkBeyondEnd.
+//
+// withhold normally returns nil. It returns errUnconfirmed, which makes the client look for another leader, in two cases: there is a sign
+// that another broker leads the partition, or the leadership has been unproven for leaderLookupInterval.
 func (f *fetch) withhold(p *fetchPartition, res *fetchResult, reason error) error {
 	res.out, res.isAtEnd = emptyResponse(p), false
 	f.setAbortedTransactions(&res.out, nil)
@@ -103,8 +114,10 @@ func (f *fetch) withhold(p *fetchPartition, res *fetchResult, reason error) erro
 	return nil
 }
 
-// noteWithheld is called for each response to a consumer, unless it is throttled. It resets withheldSince unless the response withholds
-// an end for lack of a proof. A response that carries errUnconfirmed instead thus restarts leaderLookupInterval.
+// noteWithheld restarts the connection's leaderLookupInterval if this response does not withhold an end for lack of a proof. That is so
+// after a normal read. It is also so if the response carries errUnconfirmed, because withhold does not set f.lacksProof then.
+//
+// It is called for each response to a consumer, except for a throttled response.
 func (f *fetch) noteWithheld() {
 	w, hasWaited := f.c.ProofWaits.Load().(*proofWaits)
 	if !hasWaited {
@@ -127,8 +140,9 @@ func (p *fetchPartition) isBeyond(l *log.Log) bool {
 // and otherwise the reason to pass to withhold.
 //
 // The position may be valid at a newer leader that this broker does not know of. After a rejection, the consumer would reset its
-// position, and repeat or skip records. So a leader must first confirm its leadership, and a follower needs a lease. While the
-// confirmation is in progress, checkBeyondEnd sets res.pending.
+// position, and repeat or skip records. So a leader must first confirm its leadership. While the confirmation is in progress,
+// checkBeyondEnd sets res.pending. A follower only needs a lease, which shows that the cluster has recently counted it as alive; see
+// [replication.Manager.HasLease].
 func (f *fetch) checkBeyondEnd(partition *replication.Partition, role *replication.Role, res *fetchResult) error {
 	if role.Leader != f.h.NodeID {
 		if !partition.HasLease(role.LeaderEpoch) {
@@ -149,8 +163,9 @@ func (f *fetch) checkBeyondEnd(partition *replication.Partition, role *replicati
 	return f.confirmation.Check(partition, role.LeaderEpoch)
 }
 
-// confirmPositions gets one confirmation for all partitions of the request whose positions are beyond the end. It does not block. If the
-// result is ready, it sets f.confirmation, and otherwise f.confirming. A connection has only one confirmation in progress at a time.
+// confirmPositions starts or continues one confirmation for all partitions of the request whose positions are beyond the end. It does not
+// block. If the result is ready, it stores the result in f.confirmation. Otherwise it sets f.confirming to a channel to wait on. A
+// connection has only one confirmation in progress at a time.
 func (f *fetch) confirmPositions() {
 	partitions, positions := f.positionsBeyondEnd()
 	w := f.proofWaits()
@@ -162,8 +177,8 @@ func (f *fetch) confirmPositions() {
 		w.rejection = next
 		first := f.h.Replicas.BeginConfirmationFor(f.r.Arrived, partitions...)
 		next.confirmation = first
-		// If too many proofs are in progress, we use the unfinished confirmation as the result. The end is then withheld, and the next
-		// fetch tries again.
+		// If the broker is at maxRejectionProofs, we do not wait for the confirmation. An unfinished confirmation proves nothing, so this
+		// fetch withholds the end, and the next fetch tries again.
 		if first.IsSettled() || !f.h.rejectionProofs.TryAcquire(1) {
 			close(next.done)
 		} else {
