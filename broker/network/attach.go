@@ -8,15 +8,15 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Represented is a client on whose behalf another part of this process, or another broker, sends requests. The client has
-// already authenticated with that sender. Its requests get the same permissions, quotas and audit events as those of a directly
-// connected client.
+// Represented is a client that has no Kafka connection to this broker. An intermediary has authenticated the client, and sends requests
+// on its behalf. The intermediary is another part of this process, or another broker. The requests get the same permissions, quotas and
+// audit events as if the client had connected directly.
 type Represented struct {
 	Principal auth.Principal
 	Address   netip.Addr // the client's IP address
 	Listener  string     // the listener on which it authenticated
-	// Endpoints is the name of the listener whose addresses are advertised to the client. It differs from the field
-	// Listener, because the client authenticated on an HTTP listener, which does not speak the Kafka protocol.
+	// Endpoints names the Kafka listener whose addresses the client gets in responses such as Metadata. The field Listener cannot serve
+	// that purpose, because it names an HTTP listener, which does not speak the Kafka protocol.
 	Endpoints string
 	// Certificate identifies the TLS certificate that the client has sent to the listener on which it authenticated.
 	Certificate auth.CertificateID
@@ -37,9 +37,9 @@ func (s *Server) Attach(r Represented) (net.Conn, error) {
 	return near, nil
 }
 
-// Represent attributes all later requests on the connection to a represented client. The connection counts for the client's
-// address from then on, and no longer for the sender's. Represent fails if that exceeds a limit on connections; the caller
-// must close the connection then.
+// Represent attributes all later requests on the connection to a represented client. From then on, the connection counts against
+// max.connections.per.ip of the client's address instead of the peer's address. Represent fails if that exceeds a limit on connections;
+// the caller must close the connection then.
 //
 // It may be called once, only by a handler, before that handler returns, and with no other request in flight.
 func (c *Conn) Represent(r Represented) error {

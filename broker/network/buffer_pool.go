@@ -70,10 +70,11 @@ func (p *bufferPool) get(own int) *buffer {
 	}
 }
 
-// isExhausted reports whether no buffer is left in any shard. It looks at the shard own first, so it usually reads only one counter.
+// isExhausted reports whether no buffer is left in any shard. The argument is the index of the connection's shard. The search begins
+// there, so it usually reads only one counter.
 func (p *bufferPool) isExhausted(own int) bool { return p.shardWithRoom(own) == nil }
 
-// shardWithRoom returns a shard that has a buffer left, or nil. The search begins at the index own.
+// shardWithRoom returns a shard that has a buffer left, or nil. The search begins at the given index.
 func (p *bufferPool) shardWithRoom(own int) *bufferShard {
 	for i := range shardCount {
 		if shard := &p.shards[(own+i)%shardCount]; shard.left.Load() > 0 {
@@ -96,7 +97,8 @@ const (
 	maxClassBits = 23
 )
 
-// classes hold pointers to the first bytes of the buffers, because putting a slice into a sync.Pool allocates.
+// classes has one pool for each buffer size. A pool holds a pointer to the first byte of each buffer instead of a slice, because putting
+// a slice into a sync.Pool allocates.
 var classes [maxClassBits - minClassBits + 1]sync.Pool
 
 // bufferCapacity returns the size of the buffer that GetBuffer(size) returns.

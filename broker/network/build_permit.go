@@ -13,10 +13,11 @@ import (
 // by a stalled disk, and must not block the other requests of its API.
 const maxPermitTime = 2 * time.Second
 
-// buildPermits limit how many handlers of each [API.Repeatable] API run at a time. A build permit is the permission to run one such
-// handler. The handler collects stored state before the size of its response is known, so it cannot reserve memory for that state. Limiting
-// the number of handlers bounds that memory instead. The permit is released when the handler returns, so a client that reads slowly does
-// not keep it.
+// buildPermits limit how many handlers of each [API.Repeatable] API run at a time. A handler needs a "build permit" to run.
+//
+// Such a handler, for example the one for ListGroups, first collects data from the broker's state. It cannot reserve memory for that
+// data, because it does not know the size in advance. So we bound that memory by limiting the number of handlers. The permit is released
+// when the handler returns, so a client that reads its response slowly does not keep the permit.
 type buildPermits [APISlots]*limit.FairSemaphore
 
 func newBuildPermits() *buildPermits {
@@ -32,9 +33,12 @@ type responseBuild struct {
 	permits *limit.FairSemaphore
 	client  limit.Client
 	expiry  *time.Timer // releases the permit; used by the reading goroutine alone
-	// missingBytes is 0 at first. dropResponse sets it to the size of the dropped response, which makes dispatch repeat the request. It
-	// becomes -1 when the handler has returned. After that the request cannot be repeated, because the buffer with its frame may have been
-	// reused.
+	// missingBytes tells dispatch whether to repeat the request. It has three states:
+	//
+	//   - 0: the handler is running.
+	//   - Positive: dropResponse has dropped a response of this size for lack of memory. dispatch will repeat the request.
+	//   - -1: the handler has returned. A response that is dropped from now on cannot cause a repetition, because the buffer with the
+	//     request's frame may have been reused.
 	missingBytes atomic.Int64
 }
 

@@ -2,12 +2,14 @@ package network
 
 import "sync/atomic"
 
-// Claim decides whether a coordinator's callback may still use its request.
+// Claim decides which of two parties ends a request: a coordinator's callback, or the connection. The first to take the claim ends the
+// request, and the other must not touch it.
 //
 // Some writes of a coordinator have no timeout, because they cannot be undone. If the followers and the controller both hang, the
-// callback of such a write stays pending for the whole outage. Its client gives up and connects again, many times. If each callback
-// kept its request, it would keep a closed connection with its buffers too. So the connection takes the claim at the deadline of the
-// wait, and ends the request itself. The callback then finds the claim taken, and must not touch the request, which has been reused.
+// callback of such a write stays pending for the whole outage. In that time the client gives up and connects again, many times. If each
+// pending callback kept its request, it would also keep a closed connection and its buffers in memory. So when the request's deadline
+// passes, the connection takes the claim and ends the request itself. The Request is then reused. If the callback runs later, it finds
+// the claim taken and does nothing with the request.
 //
 // A Claim is safe for concurrent use.
 type Claim struct{ isTaken *atomic.Bool }
@@ -31,7 +33,8 @@ func (r *Request) takeClaimLocked() bool {
 	if !r.hasClaim || !r.claim.Take() {
 		return false
 	}
-	// The pending callback keeps this claim. If the next user of r got the same one, that callback could take it.
+	// r will be reused for another request, while the pending callback still refers to this claim. So r must get a new claim. Otherwise
+	// the old callback could take the claim of the new request.
 	r.claim, r.hasClaim = Claim{}, false
 	return true
 }

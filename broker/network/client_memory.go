@@ -13,7 +13,7 @@ type clientMemory struct {
 	connections int // guarded by clientMemoryTable.mu
 
 	incoming  [workPools]incomingShare // for requests that are being received
-	work      [workPools]*MemoryPool   // its shares for decoded requests; see workPoolID
+	work      [workPools]*MemoryPool   // the client's share of each pool for decoded requests; indexed by workPoolID
 	converted atomic.Int64             // bytes of unsent records; see convertedMemory
 }
 

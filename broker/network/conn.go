@@ -127,16 +127,17 @@ type Conn struct {
 	start    int // buf[start:end] has been read and not been parsed
 	end      int
 	clientID string // the client id of the last request; cached because it rarely changes
-	// lastAPI is the API of the last request, or nil before the first request. Invariant: all requests in flight may overlap with the last
-	// request. So mayOverlap needs to compare the next request only with lastAPI.
+	// lastAPI is the API of the last request, or nil before the first request. To decide whether the next request may start while others
+	// are in flight, mayOverlap compares it only with lastAPI. That is enough, because the last request started only if it was allowed to
+	// overlap with all the others.
 	lastAPI      *API
 	largestFrame int                   // largest complete frame so far; makeRoom allocates that much in one step
 	readFn       func(fd uintptr) bool // tryRead, stored here so that a read does not allocate a closure
 	readN        int                   // the results of tryRead
 	readErr      error
-	partial      []byte        // the beginning of a frame, while the connection waits without a buffer
+	partial      []byte        // holds the bytes of an incomplete frame while the connection waits without a pooled buffer
 	arrivedAt    time.Time     // becomes Request.Arrived. Invariant: all bytes in buf were read before this time
-	proofWait    time.Duration // the length of the last wait for a proof; see longProofWait
+	proofWait    time.Duration // how long the last wait for a proof of leadership took; see longProofWait
 	readAt       time.Time     // becomes Request.Received: the time of the last read, or the end of a wait for earlier requests
 	isHandling   bool          // the handler of the last request has not returned
 	resumedAt    time.Time     // when the last wait for a quota, for memory or for the client ended
@@ -144,7 +145,7 @@ type Conn struct {
 	omitted      map[int]error   // becomes Request.OmittedBatches; nil unless readOversized has returned the current frame
 	omittedBytes int             // by how much readOversized has shortened the current frame
 	frames       FrameHandler    // nil until Upgrade
-	slice        timeslice.Slice // lets other connections run if this one never has to wait for its client
+	slice        timeslice.Slice // makes a connection that always has input pause now and then, so that other connections run
 
 	isClosedByClient bool // set by the reading goroutine at its end
 
@@ -157,7 +158,7 @@ type Conn struct {
 	clientMemory *clientMemory // see Conn.memoryAccount
 
 	converted      atomic.Int64 // bytes of unsent records; see convertedMemory
-	convertedSince atomic.Int64 // the value of Server.coarseNow when the field converted last rose from 0
+	convertedSince atomic.Int64 // when Conn.converted last rose from 0, in seconds of Server.coarseNow
 
 	multiplexed atomic.Bool // see Multiplex
 	ending      atomic.Bool // a request is closing the connection, so no further request starts
@@ -169,7 +170,7 @@ type Conn struct {
 	head     *Request  // the head of the request queue: the oldest request whose response has not moved to Conn.out
 	tail     *Request
 	inFlight int          // the length of the request queue
-	inline   *Request     // the last request that has started, if the reading goroutine will write its response; see markResponded
+	inline   *Request     // the latest request, while the reading goroutine is going to write its response itself; see markResponded
 	out      outputBuffer // responses in order, not yet taken by a writer
 	spare    outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
 	writing  bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
@@ -395,15 +396,16 @@ func (c *Conn) readRestOfRequest() error {
 	if c.slowRequest.countReceived(c.server.coarseNow.Load(), received, enough) {
 		c.markActive()
 	}
-	// Resume may let other connections run first. On a busy broker that can take longer than slowRequestWindow. So we call it only after
-	// countReceived has stopped the measurement, or the delay would count against this client.
+	// c.slice.Resume may make this goroutine wait while other connections run. On a busy broker that can take longer than
+	// slowRequestWindow. So we call it only after countReceived has stopped measuring the client's rate. Otherwise the broker's own delay
+	// would make the client look too slow.
 	c.slice.Resume(received)
 	return nil
 }
 
-// closeOnBadFrame ends the read loop after err, and returns the error for Conn.serve. If err is a badFrameError and the client may send
-// requests, the earlier requests get their responses before the connection closes. The client then sees the same result as with a broker
-// that handles one request at a time.
+// closeOnBadFrame ends the read loop after err, and returns the error for Conn.serve. If a client sends an invalid frame after valid
+// requests, those requests get their responses before the connection closes. The client then sees the same result as with a broker that
+// handles one request at a time. The connection does not wait for responses after any other error, or if the client has yet to log in.
 func (c *Conn) closeOnBadFrame(err error) error {
 	var bad *badFrameError
 	c.handler.Flush()

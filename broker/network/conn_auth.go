@@ -82,9 +82,9 @@ func (c *Conn) newGate(gate *auth.GateOptions, overTLS bool) *auth.Gate {
 	return auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.gone})
 }
 
-// tryCertificateBeforeSASL lets a client skip SASL if its certificate maps to a principal. If isDecided is true, it has set up c.gate.
-// Otherwise the caller continues as if there were no certificate. A certificate without a principal does not count as a failed
-// authentication, because the client may be about to use SASL.
+// tryCertificateBeforeSASL lets a client skip SASL if its certificate maps to a principal. If the result isDecided is true, c.gate has
+// been set up, and the caller has nothing more to do. If it is false, the caller continues as if the client had sent no certificate. A
+// certificate without a principal does not count as a failed authentication, because the client may be about to use SASL.
 func (c *Conn) tryCertificateBeforeSASL(state tls.ConnectionState, gate *auth.GateOptions) (isDecided bool, _ error) {
 	who, err := c.certificateIdentity(state)
 	options := *gate
@@ -144,8 +144,9 @@ func (c *Conn) WireBytes(size int) int {
 	return size + (size+recordSize-1)/recordSize*overhead
 }
 
-// serveAnonymously lets a client send requests without authentication. It reports the client to [Handler.Authenticated] if recorded is
-// true, or if the client's address determines its principal. Callers set recorded on listeners on which other clients do authenticate.
+// serveAnonymously lets a client send requests without authentication. If the argument recorded is true, it reports the client to
+// [Handler.Authenticated], for the audit log. Callers pass true on a listener where other clients do authenticate. A client whose address
+// determines its principal is always reported.
 func (c *Conn) serveAnonymously(recorded bool) error {
 	p, mapped := c.listener.auth.AnonymousPrincipal(c.address())
 	c.server.unauthenticated.remove(c)
@@ -268,9 +269,11 @@ func (c *Conn) Authenticated() bool {
 	return c.gate == nil || c.gate.Open() || c.session.Load().Authenticated
 }
 
-// authenticate passes a frame to the SASL gate. It returns true if the frame is a request to be served. Otherwise the
-// frame has been handled completely. SaslHandshake is not pipelined, so all requests of one principal have finished before
-// the connection switches to another.
+// authenticate passes a frame to the SASL gate. It returns true if the frame is a request to be served. Otherwise the frame has been
+// handled completely.
+//
+// A new login can change the connection's principal. No request of the old principal is still running then, because a SaslHandshake
+// starts only when all earlier requests have their responses.
 func (c *Conn) authenticate(frame []byte) (bool, error) {
 	served := c.gate.AllowsRequests()
 	v := c.passFrameToGate(frame, served)
@@ -294,9 +297,11 @@ func (c *Conn) authenticate(frame []byte) (bool, error) {
 	return false, errNotAuthenticated
 }
 
-// passFrameToGate passes a frame to the gate. served is true if the client may already send requests. If it is false, the connection holds
-// a CPU slot (see acquireCPUSlot) during this call. It releases the slot before it returns, because the following steps may block on the
-// client's socket. A panic in the gate becomes a verdict that closes the connection.
+// passFrameToGate passes a frame to the gate. A panic in the gate becomes a verdict that closes the connection.
+//
+// The argument served is true if the client may already send requests. For any other client, the gate's work needs a CPU slot, which
+// limits the CPU time of unauthenticated clients; see acquireCPUSlot. passFrameToGate releases the slot before it returns, because the
+// caller may then block on the client's socket.
 func (c *Conn) passFrameToGate(frame []byte, served bool) (v auth.Verdict) {
 	var err error
 	defer func() {
@@ -320,7 +325,7 @@ func (c *Conn) passFrameToGate(frame []byte, served bool) (v auth.Verdict) {
 func (c *Conn) runSlowAuthWork(work func()) {
 	if c.hasCPUSlot {
 		c.releaseCPUSlot()
-		defer c.acquireCPUSlot() // if the connection is closed, the short rest of the step runs without a slot
+		defer c.acquireCPUSlot() // this fails if the connection is closed; the step then finishes without a slot, which takes little time
 	} else {
 		defer c.resumeLoginClock()
 	}
@@ -389,8 +394,9 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 		// The client may now have to hash its password, so it gets a longer timeout.
 		c.startAuthTimer(saslExchangeTimeout)
 	case served:
-		// A client that could already send requests has begun a new login. It cannot continue the login before it has read the earlier
-		// responses, so we wait for room before we start the timer.
+		// A client that could already send requests has begun a new login. It may still have many earlier responses to read, and it
+		// cannot see our response to the login before those. So we start the login's timer only when the connection has room for that
+		// response.
 		c.awaitQueueRoom()
 		c.startAuthTimer(time.Duration(c.server.authTimeout.Load()))
 	}

@@ -22,7 +22,8 @@ func (c *Conn) readAvailable() error {
 	return err
 }
 
-// awaitBytes is like readAvailable, but leaves the time slice paused. After a success, the caller must call c.slice.Resume.
+// awaitBytes is like readAvailable, but does not let other connections run afterwards. It calls c.slice.Pause before the read. If it
+// succeeds, the caller must call c.slice.Resume.
 func (c *Conn) awaitBytes() (received int, _ error) {
 	buffered := c.end - c.start
 	c.slice.Pause()
@@ -223,9 +224,11 @@ func (c *Conn) checkRequestSize(size int) error {
 	return nil
 }
 
-// makeRoom makes room in buf for more of a frame of size bytes that begins at c.start. The buffer grows with the bytes that
-// have arrived or, while memory is plentiful, to the size of the largest earlier frame. A client therefore cannot make the broker
-// allocate memory just by claiming a large length. Before the buffer grows, makeRoom may wait; see incomingPool.
+// makeRoom makes room in buf for more bytes of the frame that begins at c.start. The argument size is the length of the whole frame.
+//
+// A client must not be able to make the broker allocate memory just by announcing a large frame. So the buffer grows in steps, as the
+// bytes arrive. There is one shortcut: while memory is plentiful, the buffer grows at once to the size of the connection's largest
+// earlier frame. Before the buffer grows, makeRoom may wait for memory; see incomingPool.
 func (c *Conn) makeRoom(size int) error {
 	if c.buf == nil || c.start+size <= len(c.buf) {
 		return nil
@@ -258,8 +261,8 @@ func (c *Conn) makeRoom(size int) error {
 	}
 	var bigger []byte
 	if isPooled {
-		// Limit the buffer to this frame, so that no bytes of the next request are read into it. They would keep this large
-		// buffer in use while that request waits for its own memory.
+		// Shorten the slice to the size of this frame, so that no bytes of the next request are read into it. Such bytes would keep this
+		// large buffer in use while the next request waits for its own memory.
 		bigger = GetBuffer(room)[:min(size, room)]
 	} else {
 		bigger = make([]byte, room)
@@ -270,9 +273,12 @@ func (c *Conn) makeRoom(size int) error {
 	return nil
 }
 
-// nextBufferSize returns the size of the next buffer for a frame of size bytes, when a buffer of have bytes is full. The size normally
-// doubles. But if doubling would give more than half of the frame, the next buffer takes the whole frame. The old and the new buffer exist
-// together during the copy, so a buffer just below the frame's size would nearly double the memory in use.
+// nextBufferSize returns the size of the next buffer when the current buffer is full. The argument have is the number of bytes that have
+// arrived, and size is the length of the whole frame.
+//
+// The buffer normally doubles. But if the doubled buffer would hold more than half of the frame, it gets the size of the whole frame.
+// Otherwise the last step could copy an almost complete frame, and the old and the new buffer together would take nearly twice the
+// frame's size.
 func nextBufferSize(have, size int) int {
 	if have > size/4 {
 		return size
@@ -280,9 +286,9 @@ func nextBufferSize(have, size int) int {
 	return min(size, max(2*have, smallBufferSize))
 }
 
-// dropLargeBuffer is called when a frame has been handled. If the frame needed a large buffer, or arrived while the pool was exhausted,
-// dropLargeBuffer switches back to a pooled buffer, and releases the frame's memory in the incomingPool. If the pool is still exhausted, it
-// switches to a smaller allocated buffer.
+// dropLargeBuffer is called when a frame has been handled. The frame may have been read into a separately allocated buffer, because it
+// was large or because the bufferPool was exhausted. dropLargeBuffer then switches back to a buffer from the bufferPool, and releases the
+// frame's reservation in the incomingPool. If the bufferPool is still exhausted, it allocates a smaller buffer instead.
 func (c *Conn) dropLargeBuffer() {
 	if c.omitted != nil {
 		c.omitted, c.omittedBytes = nil, 0
@@ -334,7 +340,7 @@ func (c *Conn) releaseBuffers() {
 	c.buf = nil
 }
 
-// HasNextRequest reports whether the next request has arrived completely. If so, the handler may hold the current request
-// back and process both together. It always returns false if the connection is not using a pooled buffer, because other
-// buffers must be released soon.
+// HasNextRequest reports whether the next request has arrived completely. If so, the handler may hold the current request back and
+// process both together. HasNextRequest always returns false if the current request is in a separately allocated buffer. Such a buffer is
+// released when the handler returns, so the request must not be held back.
 func (c *Conn) HasNextRequest() bool { return c.buffer != nil && c.omitted == nil && c.hasFrame() }

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// enqueue appends r to the request queue, which determines the order of responses. It first waits while the connection has
-// too many requests in flight or too many unsent bytes. A request that has reserved memory from Server.Memory skips the
-// wait, because it already waited before reserving.
+// enqueue appends r to the request queue, which determines the order of responses. It first waits while the connection has too many
+// requests in flight or too many unsent bytes. A large request skips this wait, because it has already waited in the same way before it
+// reserved its memory (r.admitted).
 func (c *Conn) enqueue(r *Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,8 +80,9 @@ func (c *Conn) maxHeldResponseBytes() int {
 // markResponded records that the response of r is ready. The response is sent after the responses to all earlier requests. Any goroutine
 // may call markResponded, and must not use r afterwards, because r may already have been reused.
 //
-// If r is c.inline, the reading goroutine writes the response later, together with the responses to the other requests that have arrived.
-// Otherwise markResponded starts a goroutine that writes, so the caller never blocks on the socket.
+// If the reading goroutine is still working through the requests that have arrived, and r is the latest of them, r is c.inline. The
+// reading goroutine then writes the response later, together with the other responses. In all other cases markResponded starts a
+// goroutine that writes, so the caller never blocks on the socket.
 func (c *Conn) markResponded(r *Request) {
 	if r.intercept != nil {
 		r.runInterceptor()
@@ -123,8 +124,8 @@ func (c *Conn) ReplyAll(requests []*Request) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// If other requests are in flight, these responses may have to wait in the queue. Only then do we need the time, for the phase
-	// ResponseQueue.
+	// The metrics report how long a response has waited for earlier responses (the phase ResponseQueue). These responses can have to wait
+	// only if other requests are in flight, so we read the clock only then.
 	var responded time.Time
 	if c.inFlight > len(requests) {
 		responded = time.Now()
@@ -190,8 +191,8 @@ func (c *Conn) moveResponsesToOutputLocked() {
 	}
 	finished.flushToMetrics(&c.server.Metrics)
 	if c.closed && c.head == nil {
-		// No request waits any more, so this call stops the alarm. Otherwise the timer would keep the closed connection in memory until the
-		// deadline of a finished request, and the client chooses that deadline.
+		// The connection is closed and has no requests left, so checkWaitsLocked stops the timer c.alarm. Otherwise that timer would keep
+		// the connection in memory until the deadline of a finished request, which the client can set far in the future.
 		c.checkWaitsLocked()
 	}
 	c.room.Signal()

@@ -13,22 +13,21 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
-// connectionLimits counts connections, and decides when the next one may be accepted:
+// connectionLimits counts connections, and decides when the next one may be accepted. It enforces these settings:
 //
-//   - max.connections, of the broker or one listener: the acceptor waits for a free slot,
-//     and later connections wait in the system's queue;
-//   - max.connection.creation.rate, of the broker or one listener: the acceptor sleeps, at
-//     most one window for one connection;
-//   - max.connections.per.ip and its overrides: the connection is closed at once.
+//   - max.connections, for the broker or for one listener. At the limit, the goroutine that accepts connections (the acceptor) waits
+//     until a connection closes. Further connections wait in the operating system's queue.
+//   - max.connection.creation.rate, for the broker or for one listener. Above the limit, the acceptor sleeps before it serves a
+//     connection. It sleeps for at most one sampling window of the rate.
+//   - max.connections.per.ip and its overrides. A connection above the limit is closed at once.
 //
-// If there are several listeners, the limits for the whole broker do not apply to the inter-broker listener. If a new
-// connection on that listener takes the total above max.connections, the least recently active connections of other
-// listeners are closed.
+// If there are several listeners, the limits for the whole broker do not apply to the inter-broker listener. If a new connection on that
+// listener takes the total above max.connections, the least recently active connections of other listeners are closed.
 //
-// A connection on which another broker represents a client counts for that client's address. Such connections may take at
-// most half of max.connections, so that the brokers have room for their own.
+// Another broker can open a connection on behalf of a client; see [Represented]. That connection counts against the client's address.
+// Such connections may take at most half of max.connections, so that the brokers still have room for their own connections.
 //
-// Lock order: mu is a leaf.
+// Lock order: no other lock is taken while mu is held.
 type connectionLimits struct {
 	network env.Network // resolves the hosts of overrides; constant
 	// Constant after newConnectionLimits.
@@ -167,8 +166,8 @@ const (
 	connectionsClosed                   // the broker is stopping
 )
 
-// admit waits until the listener may serve another connection, and counts the connection unless it is refused. The result
-// evict is true if there are now too many connections, so that a connection of another listener must be closed.
+// admit waits until the listener may serve another connection, and counts the connection unless it is refused. The second result is true
+// if the broker now exceeds max.connections. The caller must then close a connection of another listener.
 func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connectionVerdict, evict bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,8 +218,10 @@ func (l *connectionLimits) awaitSlotLocked(listener string, own *listenerLimit) 
 	l.waiting--
 }
 
-// admitWithoutAddress is like admit, for a connection from a proxy, whose client's address is not known yet. It returns false if the server
-// is closing. When the connection ends, the caller must call releaseWithoutAddress, or release if addAddress has succeeded.
+// admitWithoutAddress is like admit, for a connection that comes through a proxy. The client's address is not known yet; the caller
+// passes it to addAddress later. admitWithoutAddress returns false if the server is closing.
+//
+// When the connection ends, the caller must call release if addAddress has succeeded, and releaseWithoutAddress otherwise.
 func (l *connectionLimits) admitWithoutAddress(listener string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
