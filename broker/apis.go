@@ -25,7 +25,7 @@ type handlers struct {
 	*request.Context // what the handlers of all APIs use
 
 	// These fields do not change once the broker accepts connections.
-	directed     controllerDirectedStore // the store with which the broker started, if its controller sends commands (ZooKeeper); else nil
+	directed     controllerDirectedStore // nil unless the broker started on a store whose controller sends it commands (ZooKeeper)
 	produces     *produce.Handlers
 	fetches      *fetch.Handlers
 	groupAPIs    *group.Handlers
@@ -37,7 +37,7 @@ type handlers struct {
 	requestLog   *requestlog.Log
 	table        []api
 	apis         *apiIndex // the rows of table, indexed by API key
-	mayGainAPIs  bool      // the store may gain [metadata.NewGroups], and so the broker more APIs, while the broker runs
+	mayGainAPIs  bool      // the list of APIs can grow while the broker runs, when the cluster begins to support [metadata.NewGroups]
 
 	updates     replicaUpdates
 	apiVersions atomic.Pointer[protocol.APIVersionsResponse] // see apiVersionsResponse; never nil
@@ -94,10 +94,13 @@ var (
 // apiTable returns the APIs that this broker serves. Each API is served in all versions that Apache Kafka 3.9 or 4.4
 // supports, unless its row says otherwise.
 //
-// A request starts only when all earlier requests of its connection have their responses, unless its row says Pipelined or Multiplexed
-// (see [network.API]). Pipelining is safe for Produce, because the appends still happen in order, and only the waits for acknowledgement
-// overlap. It is safe for ListOffsets, because a request reads its offsets before it waits for the proof of leadership. Multiplexed has
-// an effect only on connections from other brokers.
+// A request normally starts only when all earlier requests of its connection have their responses. Two flags of a row change that (see
+// [network.API]):
+//
+//   - Pipelined lets consecutive requests of the API overlap. That is safe for Produce, because the appends still happen in order, and
+//     only the waits for acknowledgement overlap. It is safe for ListOffsets, because a request reads its offsets first, and only then
+//     waits for the proof that this broker still leads.
+//   - Multiplexed has an effect only on connections from other brokers.
 //
 //nolint:funlen // a table with one row for each API
 func apiTable() []api {
@@ -155,7 +158,7 @@ func apiTable() []api {
 		{API: network.API{Key: protocol.KeyDescribeConfigs, Repeatable: true}, handle: func(h *handlers, r *network.Request) {
 			h.admin.HandleDescribeConfigs(r)
 		}, needs: needs(mayDescribeTopicConfigs, mayDescribeClusterConfigs, mayDescribeGroupConfigs,
-			mayDescribeTopic, mayDescribeGroup, mayDescribeCluster, mayDescribeTxn)}, // these four decide which names an incident may show
+			mayDescribeTopic, mayDescribeGroup, mayDescribeCluster, mayDescribeTxn)}, // to filter names when the response lists incidents
 		{API: network.API{Key: protocol.KeyAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterConfigs(r) },
 			needs: needs(mayAlterTopicConfigs, mayAlterClusterConfigs, mayAlterGroupConfigs, mayAlterCluster)},
 		{API: network.API{Key: protocol.KeyAlterReplicaLogDirs},

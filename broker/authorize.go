@@ -52,8 +52,8 @@ func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) 
 		b.admin.CloseTokenSessions(removed)
 	}
 	if b.ACLs != nil && ApplyPermissions(b.ACLs, d.ACLsAdded, d.ACLsRemoved, d.Before, image) {
-		// Fetch sessions and share sessions remember what they have authorized. The new count makes them authorize again; see
-		// request.AccessView. It must change before the waiting fetches are woken, or they would still use the old decisions.
+		// Fetch sessions and share sessions cache their authorization decisions until PermissionChanges changes; see request.AccessView.
+		// We increment that counter before we wake the waiting fetches, because they would otherwise still use the old decisions.
 		b.PermissionChanges.Add(1)
 		b.fetches.WakeSessions()
 		b.shares.WakeSessions()

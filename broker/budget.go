@@ -19,7 +19,7 @@ func (b *Broker) budgetUsage() limit.Usage {
 }
 
 // writeBudgetMetrics writes the metrics of the coordinators' memory budget. They name no principal, because metrics may be readable
-// without a login. Operators find the name in the incident about the budget.
+// without a login. If the budget runs short, the broker reports an incident to operators, and that report names the principal.
 func (b *Broker) writeBudgetMetrics(w *exposition.Writer) {
 	usage := b.budget.Usage()
 	var largest int64

@@ -44,7 +44,7 @@ func (c *client) API(key int16) *network.API {
 // Handle implements [network.ConnHandler]. It passes a request to its API's handler.
 func (c *client) Handle(r *network.Request) {
 	r.StartWorkClock(&c.workBegan)
-	// An OffsetCommit is audited only if it resets offsets, so that must be decided before AuditBegin.
+	// An OffsetCommit is audited only if it resets a group's offsets. AuditBegin needs to know that, so CheckReset runs first.
 	if r.Key == protocol.KeyOffsetCommit {
 		c.Reset = c.h.groupAPIs.CheckReset(r, &c.committer)
 	}
@@ -127,8 +127,8 @@ func (h connectionHandler) ConnectionDelay(address netip.Addr) time.Duration {
 	return h.Quotas.RecordConnection(address, time.Now())
 }
 
-// Authenticated implements [network.Handler]. It records an authentication in the audit log. For a successful login, it returns an error
-// if [audit.Log.Record] does. A failed login is recorded in the background.
+// Authenticated implements [network.Handler]. It records a login in the audit log. If a successful login cannot be recorded and
+// barnabas.audit.fail.closed is set, it returns an error, which closes the connection. A failed login is recorded in the background.
 func (h connectionHandler) Authenticated(c *network.Conn, a *network.Authentication) error {
 	if !h.Audit.Enabled() {
 		return nil

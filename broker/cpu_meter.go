@@ -19,7 +19,7 @@ type cpuMeter struct {
 	isOn bool // constant after begin
 
 	mu           sync.Mutex
-	older, newer cpuSample // equal after begin; later at least meterWindow apart
+	older, newer cpuSample // the average starts at older; both are equal at first, and later at least meterWindow apart
 }
 
 type cpuSample struct {
@@ -81,7 +81,8 @@ func availableCPUs() float64 {
 	return count
 }
 
-// cgroupCPULimit returns the lowest CPU limit, in processors, of a control group and its parents. It returns most if no limit is lower.
+// cgroupCPULimit returns the lowest CPU limit, in processors, of a control group and its parents. The result never exceeds the argument
+// most.
 func cgroupCPULimit(root, group string, most float64) float64 {
 	for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
 		if content, err := os.ReadFile(filepath.Join(root, dir, "cpu.max")); err == nil { // "150000 100000", or "max 100000"

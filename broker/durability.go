@@ -14,8 +14,8 @@ const durableKey = "barnabas.durable"
 // in __transaction_state, no coordinator would ever end the transaction.
 //
 // So if barnabas.durable is not set on a state topic, the topic gets the highest value that is set on any topic. That value applies to
-// every write to the state topic, even if the write concerns no durable topic. Followers must sync too, and they cannot distinguish the
-// writes, because they do not decode the records that they copy.
+// every write to the state topic, even if the write concerns no durable topic. We cannot sync only the writes that do concern one,
+// because followers would have to do the same. They do not decode the records that they copy, so they cannot tell the writes apart.
 var stateTopics = []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic, metadata.SchemasTopic}
 
 // durabilityOf returns the value of barnabas.durable that holds for a topic. It may be called from any goroutine.
@@ -39,8 +39,8 @@ func (b *Broker) updateHighestDurability(d *metadata.Delta) (changed bool) {
 	highest := log.DurableOff
 	for _, topic := range d.After.ConfigNames(metadata.TopicResource) {
 		overrides := d.After.Config(metadata.TopicResource, topic)
-		// The schemas topic does not count. Its records need no state in the other state topics, so making it durable need not make them
-		// durable.
+		// A setting on the schemas topic is ignored here. Schemas do not depend on transactions or committed offsets, so a durable
+		// schemas topic is no reason to make the other state topics durable.
 		if _, isSet := overrides[durableKey]; isSet && topic != metadata.SchemasTopic {
 			highest = max(highest, b.Config().TopicDurability(overrides))
 		}
