@@ -22,16 +22,17 @@ import (
 //   - A fetch returns whole batches, so a client can hold more than it was granted. Memory that a client holds above half of the limit does
 //     not reduce the shares of other clients.
 //   - A client that holds nothing still gets one batch, until the limit is exceeded by a quarter.
-//   - A fetch of an encrypted topic can exceed the limit by 41 bytes for each batch.
+//   - A fetch of an encrypted topic can exceed the limit by 41 bytes for each batch, which is the overhead of the encryption.
 //   - The temporary buffers of a conversion are not counted.
 //
 // Lock order: mu is a leaf.
 type convertedMemory struct {
 	memory *mempool.Account // supplies the limit, and counts the memory of all clients
 
-	// Two sums of the memory of all clients. In each sum, one client counts only up to a maximum.
-	shared     atomic.Int64 // the maximum is half of memory.Max()
-	guaranteed atomic.Int64 // the maximum is the result of guarantee()
+	// Two sums of the memory of all clients, from which room computes what is still free. Each sum counts one client's memory only up to a
+	// cap.
+	shared     atomic.Int64 // the cap is half of memory.Max()
+	guaranteed atomic.Int64 // the cap is the result of guarantee()
 
 	mu sync.Mutex // makes the check and the reservation one step; not needed to release memory
 	// A client is starved if one of its requests got almost none of the memory that it asked for. leastOfStarved is the smallest amount
@@ -50,8 +51,8 @@ func (m *convertedMemory) guarantee() int64 { return m.memory.Max() / 4 / guaran
 // room returns how many more bytes a connection may reserve. ofConn is the memory that the connection holds, and ofClient is the memory
 // that all connections of its client hold. The result may be negative.
 //
-// A client gets its [limit.Share]. One connection gets two thirds of the part of that share which the client's other connections leave
-// free. If the client's guarantee allows more, the guarantee applies instead.
+// A client gets its [limit.Share]. The client's other connections may hold a part of that share, and this connection gets two thirds of the
+// rest. If the client's guarantee allows more, the guarantee applies instead.
 func (m *convertedMemory) room(ofClient, ofConn int64) int64 {
 	clientRoom := limit.Share(m.memory.Limit(), m.shared.Load()-ofClient, limit.CanWait) - ofClient
 	shared := (2*clientRoom - ofConn) / 3
@@ -94,9 +95,9 @@ func (r *Request) HoldConverted(size int64) {
 	r.converted = size
 }
 
-// ReserveInline is for records that can either be sent from their file or be copied to Scratch. It reports whether size more bytes may be
-// copied. A small response needs no reservation. For a larger response, ReserveInline reserves the bytes if less than half of the pool is
-// in use. It takes no lock of the pool.
+// ReserveInline reports whether size more bytes of records may be copied to Scratch. It is for records that could also be sent from their
+// file. A small response may always copy them, without a reservation. A larger response may copy them if less than half of the pool is in
+// use, and ReserveInline then reserves the bytes. It takes no lock of the pool.
 func (r *Request) ReserveInline(size int) bool {
 	total := len(r.Scratch) + size
 	if int64(total) <= r.converted || r.Conn.fitsBuffer(total) {
@@ -109,9 +110,9 @@ func (r *Request) ReserveInline(size int) bool {
 	return true
 }
 
-// ReserveFirstBatch reserves size bytes for the first batch of a response to which ReserveConverted has granted nothing. It
-// ignores the client's share, so that all consumers of one principal make progress. It reports false if the whole limit is
-// in use. A client that holds nothing may exceed the limit by a quarter.
+// ReserveFirstBatch reserves size bytes for the first batch of a response, after ReserveConverted has granted nothing. It ignores the
+// client's share, so that all consumers of one principal make progress. It returns false if the pool has reached its limit. For a client
+// that holds no memory yet, that limit is a quarter higher.
 func (r *Request) ReserveFirstBatch(size int64) bool {
 	all, client := &r.Conn.server.converted, r.Conn.memoryAccount()
 	if client == nil {

@@ -25,8 +25,10 @@ func (c *Conn) dispatch(frame []byte) error {
 	return err
 }
 
-// startRequest makes one attempt to handle a frame. If responseBytes is positive, it first waits for that much memory for the response. If
-// the response is dropped for lack of memory and the request must be repeated, it returns the size of the response. Otherwise it returns 0.
+// startRequest makes one attempt to handle a frame. If the response is dropped for lack of memory and the request must be repeated,
+// missingBytes is the size of that response. Otherwise it is 0.
+//
+// responseBytes is 0 in the first attempt. A later attempt begins by waiting for responseBytes of memory for the response.
 func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, _ error) {
 	h, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
@@ -53,7 +55,7 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 	r.Arrived = c.arrivedAt
 	r.Received = c.readAt
 	if c.server.timeEach.Load() {
-		r.Received = time.Now() // do not charge it for earlier requests from the same read
+		r.Received = time.Now() // the request's time must not include the handling of earlier requests from the same read
 	}
 	if err := r.prepare(responseBytes); err != nil {
 		r.discardUnhandled()
@@ -159,8 +161,8 @@ func (r *Request) workMemory(decodedBytes int64, elements int) (int64, error) {
 }
 
 // ReserveElements is for the handler of an [API.OwnDecoder] API. It waits for the memory to process a request and to build its response.
-// The request has the given number of array elements, and its names have nameBytes in total. ReserveElements returns an error if the
-// request needs too much memory, or if the connection ends.
+// elements is the number of array elements in the request, and nameBytes is the total size of the names in it. ReserveElements returns an
+// error if the request needs too much memory, or if the connection ends.
 //
 // isReserved is false for a small request, which needs no reservation in [Server.Memory]. The reservation is released as soon as the
 // handler returns. Otherwise a request that waits for followers would keep memory that other requests need.
@@ -197,9 +199,10 @@ func (r *Request) CheckRepeated(bytes int) error {
 const elementMemory = 256
 
 // maxWork limits the estimate of workMemory for a request of up to 1 MiB. For larger requests the limit grows in proportion to their size.
-// A request stays below the limit if each of its elements has at least a name of three characters, or a partition number.
+// The limit stops requests that consist of very many, almost empty elements. An element is large enough if it holds a name of three
+// characters, or a partition number.
 const maxWork = 64 << 20
 
-// FreeMemory is how much memory a request may use without reserving it from the pool. The amount is so small that the
-// limit on requests in flight bounds the total.
+// FreeMemory is how much memory a request may use without reserving it from the pool. The total of this unreserved memory is still bounded,
+// because the number of requests in flight is limited.
 const FreeMemory = 16 << 10

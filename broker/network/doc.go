@@ -42,8 +42,8 @@
 //  4. Records normally go from a log file to the socket without being stored in the response. Records that must be in memory, for example
 //     because they were decrypted, count in convertedMemory.
 //
-// The pools are separate, so that a client that does not read its responses does not block the requests of other clients. Except in
-// bufferPool, one client (see [Session.Client]) gets only a share of a pool. Requests between nodes have their own pools for the first two
-// stages, because requests of clients may be waiting for them. Clients that have not authenticated yet have the stricter limits of
-// unauthenticatedClients. docs/internals/memory.md describes what a client sees when a pool is full.
+// The pools are separate, so that a client that does not read its responses does not block the requests of other clients. One client (see
+// [Session.Client]) gets only a share of each pool, except for bufferPool. In the first two stages, requests between nodes have their own
+// pools, because a client's request may hold memory while it waits for a request between nodes. Clients that have not authenticated yet
+// have the stricter limits of unauthenticatedClients. docs/internals/memory.md describes what a client sees when a pool is full.
 package network

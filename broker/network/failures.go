@@ -24,9 +24,9 @@ type Names struct {
 	TopicID                                   protocol.UUID
 }
 
-// Explain records the resource and the reason for an error code of the response in Outcome.Failures. [Request.Reply] does that itself, with
-// the names and messages in the response. So a handler needs Explain only if it encodes the response itself, or knows a better reason. It
-// must call Explain before it responds.
+// Explain records in Outcome.Failures which resource an error code of the response concerns, and why the error occurred. [Request.Reply]
+// does that itself, with the names and messages in the response. So a handler needs Explain only if it encodes the response itself, or
+// knows a better reason. The handler must call Explain before it responds.
 func (r *Request) Explain(code protocol.ErrorCode, names Names, reason error) {
 	if r.shouldRecordFailure(code, names) {
 		r.Outcome.Failures = append(r.Outcome.Failures, Failure{code, names, reason})

@@ -5,8 +5,11 @@ import "github.com/barnabas-broker/barnabas/protocol"
 // keyEnd is how many bytes of a frame must have arrived before its API key is known.
 const keyEnd = 6
 
-// reserveIncomingMemory waits until the connection may have a buffer of the given number of bytes, for a frame of the given size. It
-// reports the length of the wait to the SASL gate, so that the frame is still served if the client's session expires during the wait.
+// reserveIncomingMemory waits until the connection may allocate a larger buffer for the frame that it is receiving. size is the size of the
+// whole frame, and bytes is the size of the new buffer.
+//
+// The client's SASL session may expire during the wait. The frame must still be served then, so the length of the wait is reported to
+// c.gate, the connection's SASL state machine.
 func (c *Conn) reserveIncomingMemory(key int16, size, bytes int) error {
 	r := &c.arrival
 	if r.pool == nil {
@@ -57,9 +60,9 @@ func (s *Server) closeStalledRequests() {
 	for id := range s.incoming {
 		waitsForClient := map[*Conn]bool{}
 		for _, c := range s.incoming[id].connections() {
-			// A wait for a proof of leadership counts as a stall too. That wait can last 25 s, and requests for healthy partitions would
-			// get no memory in that time. Closing the connection ends the wait before anything is appended, so the client's retry does not
-			// create duplicates.
+			// A request counts as stalled not only while it waits for its client, but also while it waits for a proof that this broker
+			// still leads a partition. That wait can last 25 s, and requests for healthy partitions would get no memory in that time.
+			// Closing the connection ends the wait before anything is appended, so the client's retry does not create duplicates.
 			waitsForClient[c] = c.isWaitingForClient() || c.awaitsProof.Load()
 		}
 		for _, c := range s.incoming[id].sweep(waitsForClient) {

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// largeRequest is the size above which a request counts as large. A large request may use a smaller share of the pool than other
+	// largeRequest is the size above which a request counts as large. A large request is limited to a smaller share of the pool than other
 	// requests, so that it does not delay requests of the usual size.
 	largeRequest = 1 << 20
 	// maxStall is how long a request may wait for its client without progress before it counts as stalled. If other requests need its
-	// memory, its connection may then be closed. Clients give up and retry after 10 seconds or more if the broker does not read their
-	// request, so the memory must become free sooner.
+	// memory, its connection may then be closed. The value is below 10 seconds, because after that time the clients that wait for the
+	// memory may give up and retry.
 	maxStall = 5 * time.Second
-	// progressDivisor defines progress: another 1/progressDivisor of the request has arrived. A request that makes progress once in each
-	// maxStall takes a minute to arrive.
+	// progressDivisor defines progress: a request makes progress each time that another 1/progressDivisor of its bytes has arrived. So the
+	// slowest request that never stalls takes about a minute to arrive (progressDivisor times maxStall).
 	progressDivisor = 12
 	// sparedDivisor sets how much memory stalled requests may keep. The stalled requests of one client may keep 1/sparedDivisor of the
 	// pool, and the stalled requests of all clients together may keep twice as much.
@@ -31,13 +31,14 @@ const (
 // needs a larger buffer until its handler returns.
 //
 // The pool counts the request's buffer, which grows as bytes arrive. If half-read requests filled the pool, each would wait for the others
-// forever. So a buffer may grow only if all the rest of the request would fit its client's share too. The request that has grown last can
-// then finish, which frees the memory for the request before it, and so on. If a request has to wait for room in its share, it then gets
-// all the memory that it will need, so that it waits only once.
+// forever. So a buffer may grow only if the client's share has room for the whole request. The request that grew last can therefore always
+// finish. That frees memory for the request that grew before it, and so on.
 //
-// A request may never fit its share, because it is very large or because the pool has shrunk. It then needs an overflow slot, which is the
-// permission to grow beyond the limit without waiting. There is one slot for large requests and one for all other requests. Clients get the
-// slots in turn.
+// If a request has had to wait for room, it gets the memory for its whole size at once, so that it waits only once.
+//
+// Some requests can never fit their client's share, because they are very large or because the pool has shrunk. Such a request needs an
+// overflow slot, which is the permission to grow beyond the limit without waiting. There is one slot for large requests and one for all
+// other requests. Clients get the slots in turn.
 type incomingPool struct {
 	memory *mempool.Account // counts all requests, including those in the slots
 
@@ -194,8 +195,10 @@ func (p *incomingPool) grantLocked(r *incomingRequest) {
 }
 
 // nextForSlotsLocked returns, for each slot, the waiting request that gets the slot next, or nil. It prefers the client that has gone
-// longest without that slot. It skips a request if older requests of the same client are being read and hold more than 1/sparedDivisor of
-// the pool. Otherwise one client could occupy both its share and the slots.
+// longest without that slot.
+//
+// One client should not occupy both its share and the slots. So a request is skipped if its client's older requests hold more than
+// 1/sparedDivisor of the pool. Older requests that wait or have a slot do not count in that sum.
 func (p *incomingPool) nextForSlotsLocked() (next [2]*incomingRequest) {
 	older, much := map[*incomingShare]int64{}, p.memory.Limit()/sparedDivisor
 	for r := range p.allLocked {
@@ -229,11 +232,13 @@ func (p *incomingPool) connections() (conns []*Conn) {
 // requests need. It runs every second. It spares the oldest stalled requests (see sparedDivisor), so that a few very slow clients can
 // always finish.
 //
-// The past second counts as a stall only for the connections in waitsForClient. If a request waits for a slow handler or disk instead,
-// closing its connection would free no memory. Its records would still be appended, and the client would then send them again.
+// A request can stall only while waitsForClient is true for its connection. A request that waits for a slow handler or disk does not stall,
+// because closing its connection would free no memory. The request's records would still be appended, and the client would then send them
+// again.
 //
-// A client must not be able to get other clients disconnected by using up its own share. So a request without a slot is chosen only if its
-// client holds at least as much memory as one of the waiting clients, or if the pool has shrunk.
+// A client must not be able to get other clients disconnected by using up its own share. So a stalled request without a slot is chosen only
+// if its client holds at least as much memory as one of the waiting clients. That condition is dropped if the pool has shrunk below the
+// memory that is in use.
 func (p *incomingPool) sweep(waitsForClient map[*Conn]bool) (inTheWay []*Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 // The methods of this file let tests make requests fail, see package brokertest. A normal broker does not call them.
 
 // InterceptResponse makes the server call f when the handler responds, instead of sending the response. The request has already taken
-// effect by then. f must not block. f, or work that it starts, must either call SendResponse, or call ClearResponse and then give another
-// response. f is not called if the handler closes the connection.
+// effect by then. f must not block. The request stays unfinished until the test calls SendResponse, or calls ClearResponse and gives
+// another response. The test can do that in f or later. f is not called if the handler closes the connection.
 func (r *Request) InterceptResponse(f func()) { r.intercept = f }
 
 // Intercepted reports whether a function given to InterceptResponse is still to be called.

@@ -16,11 +16,11 @@ var lingerAt = [...]time.Duration{20 * time.Millisecond, 80 * time.Millisecond, 
 // lingerMaxBytes is how much a client may still send between the last response and the close.
 const lingerMaxBytes = 256 << 10
 
-// closeLater closes the connection after the delay. If response is not nil, it is sent just before closing, with r as its entry in the
-// request queue. closeLater returns an error that ends the read loop. So during the delay the connection has a timer, but no goroutine and
-// no buffer.
+// closeLater closes the connection after the delay. If response is not nil, it is sent as the response to r just before the close.
+// closeLater always returns an error, which ends the read loop. So during the delay the connection has a timer, but no goroutine and no
+// buffer.
 func (c *Conn) closeLater(r *Request, response []byte, delay time.Duration) error {
-	c.handler.Flush() // held-back requests point into the buffer that is released below
+	c.handler.Flush() // requests that the handler has held back for batching point into the buffer that is released below
 	c.start, c.end = 0, 0
 	c.releaseBuffers()
 	if err := c.flush(); err != nil {

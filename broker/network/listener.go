@@ -197,7 +197,8 @@ func (s *Server) serve(l *Listener, nc net.Conn) bool {
 	s.conns[c] = struct{}{}
 	s.wg.Add(1)
 	if l.authenticates {
-		// Do this under s.mu, so that no other goroutine can close the connection and remove it from the lists first.
+		// Do this under s.mu. Otherwise another goroutine could close the connection before we add it, and the closed connection would stay
+		// in the lists of s.unauthenticated.
 		s.unauthenticated.add(c)
 	}
 	s.mu.Unlock()
@@ -277,7 +278,8 @@ func (s *Server) sweepLoop(ctx context.Context) {
 		s.closeUnread(s.coarseNow.Load())
 		s.closeBlockingResponses(s.coarseNow.Load())
 		s.closeInvalid()
-		// sweepConnections visits all connections, so it runs less often: four times per idle timeout, but every 1 to 10 seconds.
+		// sweepConnections visits all connections, so it runs less often. Its interval is a quarter of the idle timeout, but at least 1
+		// second and at most 10 seconds.
 		most := s.settings.Load().ConnectionsMaxIdle
 		if most < 0 {
 			most = time.Minute
@@ -288,7 +290,7 @@ func (s *Server) sweepLoop(ctx context.Context) {
 	}
 }
 
-// maxLingering is how many refused connections are kept open for their delay. Further ones are closed at once, so that a
+// maxLingering limits how many refused connections exceedsConnectionQuota keeps open at a time. Further ones are closed at once, so that a
 // flood of connections does not use up our file descriptors.
 const maxLingering = 1000
 

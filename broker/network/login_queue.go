@@ -9,9 +9,12 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// maxLoginSteps is an upper bound on how often a normal login with TLS and SASL asks for a CPU slot. A client can cause any number of
-// steps, for example by repeating ApiVersions. Steps beyond this bound queue with the new logins, and the loginClock keeps running while
-// they wait. Otherwise such a client could stay unauthenticated forever without counting as stalled.
+// maxLoginSteps is more steps than a normal login with TLS and SASL needs. A step is a piece of work for which the login needs a CPU slot;
+// see acquireCPUSlot.
+//
+// A client can cause any number of steps, for example by repeating ApiVersions. If the loginClock stopped for each of them, the client
+// could stay unauthenticated forever. So after maxLoginSteps the clock keeps running, and each further step waits in the queue for new
+// logins.
 const maxLoginSteps = 32
 
 // loginClock measures how long a login has waited for its client. The clock is stopped while the broker works on the login, and while the
@@ -72,7 +75,7 @@ func (c *Conn) resumeLoginClock() {
 }
 
 // acquireCPUSlot waits for one of the slots that limit CPU use by unauthenticated clients. It returns false if the connection ends first.
-// It pauses the loginClock, so the caller must call releaseCPUSlot in both cases.
+// The caller must call releaseCPUSlot even then, to restart the loginClock, which acquireCPUSlot pauses.
 //
 // A login takes several steps, and each step needs a slot. If thousands of clients connect at once and each step waited behind all of them,
 // every client would time out halfway, and the work would be wasted. So a new login must first pass the queue newLogins, which lets only a

@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
-// MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is
-// queued.max.request.bytes or, if that is not set, mempool.Decoded. A connection whose next request does not
-// fit stops reading until other requests have completed. A request is always admitted if the pool is otherwise empty.
+// MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is queued.max.request.bytes.
+// If that is not set, the limit is the size of the pool mempool.Decoded. A connection whose next request does not fit stops reading until
+// other requests have completed. A request is always admitted if the pool is otherwise empty.
 //
 // Waiting requests are admitted in arrival order. Each takes a ticket number, and only the request whose number equals the
 // field turn may acquire memory.
@@ -90,9 +90,9 @@ func (p *MemoryPool) count(size int64) {
 	}
 }
 
-// HasRoomToWait reports whether a request may keep its memory during a long wait, such as that of a fetch. It may if no
-// other request is waiting for memory and at least half of the pool is free. Long-waiting requests therefore never hold
-// more than half.
+// HasRoomToWait reports whether a request may keep its memory during a long wait, for example while a fetch waits for records. That is
+// allowed if no other request is waiting for memory and at least half of the pool is free. So requests in long waits never keep more than
+// half of the pool.
 func (p *MemoryPool) HasRoomToWait() bool {
 	return p.waiting.Load() == 0 && p.held.Load() <= p.Limit()/2
 }

@@ -22,7 +22,7 @@ const MaxAPIKey = 128
 const APISlots = MaxAPIKey + 2
 
 // Slot returns the index of an API key in an array of length [APISlots]. Each of Kafka's keys is its own index, and [protocol.KeyAdmin] has
-// the index MaxAPIKey. All other keys share the last index, whose element must stay empty.
+// the index MaxAPIKey. All other keys are invalid. They share the last index, so no API may be stored there.
 func Slot(key int16) int {
 	switch {
 	case key >= 0 && key < MaxAPIKey:
@@ -98,7 +98,7 @@ type finishedRequests struct {
 	count       int64
 	nanos       int64
 
-	shard                   int // of the connection
+	shard                   int // the connection's shard; see shardCount
 	times                   [ResponseSend]time.Duration
 	throttle                time.Duration
 	requestBytes, successes int

@@ -60,9 +60,9 @@ func (c *Conn) isUnordered(a *API) bool { return a != nil && a.Multiplexed && c.
 // maxMultiplexedStall is how long the reading goroutine of a multiplexed connection may block, for example on a disk. After a longer stall
 // the connection is closed, and its remaining requests do not start.
 //
-// The reason is that the sending broker repeats its requests on another connection after a timeout, which is well above this limit. If the
-// original requests started after that, they would be applied late. In the older transaction protocol, a late transaction marker would end
-// the producer's next transaction.
+// If the sending broker gets no response, it times out and repeats its requests on another connection. The original requests must not be
+// applied after that, so this limit is well below the sender's timeout. In the older transaction protocol, a late transaction marker would
+// end the producer's next transaction.
 const maxMultiplexedStall = 10 * time.Second
 
 var errStalled = errors.New("the requests of a multiplexed connection have waited too long")

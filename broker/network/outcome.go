@@ -20,9 +20,11 @@ type Observer interface {
 	// The call can come from any goroutine, also after Close. The connection's lock is held, so the calls for one connection never overlap.
 	// Finished must not block, call a method of the connection that locks, read r.Body, or keep r.
 	Finished(r *Request, now time.Time)
-	// BeginHold and EndHold are called at the start and at the end of a hold. A hold is a wait that extends the session of a group member
-	// on this connection, because the member's heartbeats may be queued behind the waiting request; see waitRules. Holds can overlap. The
-	// rules for Finished apply to both methods.
+	// BeginHold and EndHold are called at the start and at the end of a hold. While a request waits for the broker, for example for the
+	// metadata store, a group member's heartbeats may be queued behind it on the same connection. Such a wait is called a hold. The group
+	// extends the member's session timeout by the length of the hold; see waitRules.isHold.
+	//
+	// Holds can overlap. The rules for Finished apply to both methods.
 	BeginHold()
 	EndHold()
 }
@@ -34,11 +36,14 @@ type Outcome struct {
 	Errors        []ErrorCount // the error codes of the response other than NONE, each once
 	Successes     int          // how many error codes of the response are NONE
 	Failures      []Failure    // details of some errors; may include codes that are not in the response
-	// Status is set by [Request.ExplainStatus], for a failure that the response reports without an error code. Metrics do not count it.
+	// Status describes a failure for which the response has no error code. For example, StreamsGroupHeartbeat reports in a status field
+	// that it may not create a topic. The handler then calls [Request.ExplainStatus] with the nearest error code, here
+	// TOPIC_AUTHORIZATION_FAILED. The [Observer] can report that code to the operator, but metrics do not count it.
 	Status protocol.ErrorCode
 
-	Total time.Duration               // the sum of Times
-	Times [ResponseSend]time.Duration // by Phase; the response has not been sent yet
+	Total time.Duration // the sum of Times
+	// Times is indexed by [Phase]. It lacks the last phase, ResponseSend, because the Outcome is complete before the response is sent.
+	Times [ResponseSend]time.Duration
 }
 
 // ErrorCount says how often an error code occurs in a response.
@@ -91,16 +96,18 @@ func (r *Request) forgetCodes() { r.Outcome.Errors, r.Outcome.Successes = r.Outc
 // which are lists of further structs. CountCodes uses it to find the error codes of any response by reflection.
 type codeFields struct {
 	of    reflect.Type
-	index int // the index of the field in the parent struct that is a slice of this type
+	index int // for the elements of a list: the index of the list's field in the parent struct
 	codes []codeField
 	names []reflect.StructField // the fields that are listed in nameFields
 	lists []*codeFields         // the slices of structs that contain an error code at any depth
 }
 
 type codeField struct {
-	index    int
-	message  []int // the index of the field with the code's message; nil if there is none
-	isSecond bool  // the struct has an earlier code field, and only that field counts as a success if it is NONE
+	index   int
+	message []int // the index of the field with the code's message; nil if there is none
+	// isSecond is true for each error code of a struct except the first. A struct counts as at most one success, so such a code is counted
+	// only if it is not NONE.
+	isSecond bool
 }
 
 func findCodeFields(t reflect.Type) *codeFields {
@@ -137,7 +144,7 @@ func (f *codeFields) count(r *Request, v reflect.Value) {
 	}
 }
 
-// countLoginCode counts the error code of the gate's response to SaslHandshake or SaslAuthenticate. In both responses the error code is the
+// countLoginCode counts the error code of an encoded response to SaslHandshake or SaslAuthenticate. In both responses the error code is the
 // first field of the body.
 func (r *Request) countLoginCode(h *protocol.RequestHeader, response []byte) {
 	pos := 8 // after the size and the correlation id

@@ -27,7 +27,7 @@ type outputBuffer struct {
 	hangUp    bool         // close the connection after this output has been sent
 
 	reserved  []*responseReservation // the memory of the large responses; reset releases it
-	responses []unsentResponses      // for the metrics; at most one entry for each API, and three for Fetch
+	responses []unsentResponses      // for the metrics; one entry for each API and each value of Request.countedIn
 }
 
 func (o *outputBuffer) empty() bool { return o.size == 0 && !o.hangUp }
@@ -176,7 +176,7 @@ type writerState struct {
 	pos      int64  // position in that file
 	left     int    // bytes of the region left to send
 	err      error
-	slice    timeslice.Slice // the time slice for the current output; the writer yields only between two writes
+	slice    timeslice.Slice // lets the writer pause between two writes, so that other connections can run
 }
 
 func (s *writerState) init(c *Conn) {

@@ -10,7 +10,8 @@ import (
 // The errors of [Request.OmittedBatches].
 var (
 	errBatchTooLarge = protocol.Errorf(protocol.ErrMessageTooLarge, "The record batch is larger than the memory limit of the broker allows.")
-	// We use this code because all clients retry it. Each attempt stores at least one batch, so the retries make progress.
+	// Replicas have nothing to do with this error. We use NOT_ENOUGH_REPLICAS because all clients retry after it. Each attempt stores at
+	// least one batch, so the retries make progress.
 	errRequestTooLarge = protocol.Errorf(protocol.ErrNotEnoughReplicas, "The batches of the request do not fit the memory of the broker together.")
 )
 

@@ -13,7 +13,7 @@ type Phase int
 // The phases, in their order. The time of a request does not include waits that its own connection causes before the request starts: for a
 // quota, for the responses to earlier requests, or for the client to read those responses.
 const (
-	RequestQueue  Phase = iota // the request waits for memory, or for a build permit
+	RequestQueue  Phase = iota // the request waits for memory, or for a permit to run (see buildPermits)
 	Local                      // it is decoded, and its handler runs
 	Remote                     // it waits for followers, a sync, records, a coordinator or anything else; see [Reason]
 	ResponseQueue              // its response waits for the responses to earlier requests
@@ -42,8 +42,9 @@ func (r *Request) noteQueued(since time.Time) {
 // startClock sets the time at which the request began. It is called when the request joins the queue of its connection.
 func (r *Request) startClock() {
 	r.clock.began = r.Received
-	// If the reading goroutine has waited since the request was received, the request begins at the end of the last wait. Waits for memory
-	// do belong to the request, so we move the beginning back by their length.
+	// The reading goroutine may have waited since the request was received, for example for a quota. Such waits are not part of the
+	// request's time, so the request begins when the last wait ended. Waits for memory are the exception, so we move the beginning back by
+	// their length.
 	if resumed := r.Conn.resumedAt; !resumed.Before(r.Received) {
 		r.clock.began = resumed.Add(-r.Outcome.Times[RequestQueue])
 	}
@@ -62,14 +63,14 @@ func (r *Request) stopClock(now time.Time) {
 	times[Local] = max(0, r.Outcome.Total-times[RequestQueue]-times[Remote]-times[ResponseQueue])
 }
 
-// codeSlots is the number of error codes that are counted, from UNKNOWN_SERVER_ERROR (-1) on.
+// codeSlots is the number of error codes that are counted. The first of them is UNKNOWN_SERVER_ERROR (-1).
 const codeSlots = 256
 
 // apiDetails holds sums over the finished requests of one API. Its times are in microseconds, because a sum in nanoseconds would overflow
 // after eleven days with 10,000 waiting fetches.
 type apiDetails struct {
 	shards [shardCount]detailShard
-	errors [codeSlots]atomic.Int64 // by code + 1; NONE is in the shards
+	errors [codeSlots]atomic.Int64 // the index is the code plus 1; NONE is counted in detailShard.successes instead
 }
 
 // detailShard is one shard of the sums; see shardCount. Its fields fill exactly one cache line of 64 bytes.
@@ -145,8 +146,8 @@ func (a *APIMetrics) Totals(name string) Totals {
 	return t
 }
 
-// unsentResponses sums up the responses in an [outputBuffer] that count in the same metrics. Their requests have been reused already, so
-// this struct keeps what is needed to measure the phase [ResponseSend].
+// unsentResponses keeps what is needed to measure the phase [ResponseSend] of the responses in an [outputBuffer]. Their Request structs
+// cannot do that, because they have been reused already. All responses that count in the same metrics share one unsentResponses.
 type unsentResponses struct {
 	metrics [2]*APIMetrics // the second may be nil
 	count   int64

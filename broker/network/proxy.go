@@ -43,8 +43,8 @@ type pendingHeaders struct {
 	conns list.List // of *net.TCPConn, oldest first
 }
 
-// proxiedConn is a connection from a proxy that reports the client's address, so that the connection limits apply to the client. newConn
-// unwraps it, so that sendfile still works.
+// proxiedConn is a connection from a proxy. Its RemoteAddr returns the client's address, so that the connection limits apply to the client
+// and not to the proxy. newConn unwraps the proxiedConn, so that sendfile still works.
 type proxiedConn struct {
 	*net.TCPConn
 	client net.Addr

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// receiveBuffersDivisor sets the allowance for receive buffers to 1/receiveBuffersDivisor of the memory limit. The memory limit leaves
-	// a tenth of a container's memory unused, and the allowance fits into that tenth.
+	// receiveBuffersDivisor sets receiveBuffers.limitBytes to 1/receiveBuffersDivisor of the node's memory limit. That memory comes on top
+	// of the node's limit. It fits because the node's limit leaves a tenth of a container's memory unused.
 	receiveBuffersDivisor = 16
 	// minReceiveBuffer is the smallest result of receiveBuffers.share. It is a little more than each connection of Apache Kafka gets by
 	// default.
@@ -31,9 +31,9 @@ const (
 // A buffer is never made smaller. The kernel would then drop bytes that the TCP window has already allowed, and the sender would retransmit
 // them after ever longer pauses, up to minutes.
 //
-// A distant producer needs a large buffer, but a process can set only sizes up to net.core.rmem_max. So the kernel chooses the size of that
-// buffer. If all buffers together hold more than limitBytes, the excess is charged to the node's memory budget, which leaves less for the
-// other pools.
+// A bulk sender that is not near needs a large buffer, but a process can set only sizes up to net.core.rmem_max. So we let the kernel
+// choose the size of that buffer. If all buffers together hold more than limitBytes, the excess is charged to the node's memory budget,
+// which leaves less for the other pools.
 type receiveBuffers struct {
 	limitBytes int64
 	excess     *mempool.Account
@@ -41,8 +41,9 @@ type receiveBuffers struct {
 	bulk, near atomic.Int64 // the numbers of bulk senders and of near connections
 }
 
-// share returns the size for the buffer of the nth near connection. Earlier connections keep their larger sizes, so limitBytes/n would
-// be too much. With a quarter of that, the sizes add up to about limitBytes by the time that they reach the minimum.
+// share returns the size for the buffer of the nth near connection. An equal share, limitBytes/n, would be too much, because the earlier
+// connections keep their larger buffers. So the result is a quarter of an equal share. All buffers then add up to about limitBytes when the
+// result has fallen to minReceiveBuffer.
 func (all *receiveBuffers) share(n int64) int64 { return max(minReceiveBuffer, all.limitBytes/(4*n)) }
 
 // receiveBuffer is the state of one connection in [receiveBuffers]. Only the reading goroutine changes it.
@@ -53,8 +54,8 @@ type receiveBuffer struct {
 }
 
 // noteReceived is called after each read. It detects bulk senders that send many small requests; makeRoom detects those that send large
-// requests. A large read shows a bulk sender. With TLS no read is large, so noteReceived also checks whether the kernel has grown the
-// socket's buffer.
+// requests. A connection counts as a bulk sender if one read returns many bytes. With TLS that never happens, so a connection also counts
+// if the kernel has grown its receive buffer.
 func (c *Conn) noteReceived(bytes int) {
 	b := &c.receive
 	if c.tcp == nil || b.isBulk.Load() {

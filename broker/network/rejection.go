@@ -38,7 +38,7 @@ type Rejection struct {
 	Code           protocol.ErrorCode // None if no code applies
 	Mechanism      string             // set for a failed authentication
 	HasCredentials bool               // the client has sent a certificate or a SASL token
-	Reason         error              // may quote an unknown user name, which could be a password in the wrong field
+	Reason         error              // sensitive: it may quote an unknown user name, which could be a misplaced password
 }
 
 // The steps before the first request.
@@ -135,7 +135,7 @@ func handshakeRejection(err error) Rejection {
 	return r
 }
 
-// loginRejection explains why the SASL gate has rejected a frame. Only the reading goroutine may call it.
+// loginRejection explains why the gate, the connection's SASL state machine, has rejected a frame. Only the reading goroutine may call it.
 func (c *Conn) loginRejection(frame []byte, v *auth.Verdict) Rejection {
 	r := Rejection{Step: stepSASL, Mechanism: cmp.Or(v.Mechanism, BySASL), Reason: cmp.Or(v.Rejected, v.Err)}
 	failure, isFailure := errors.AsType[*auth.Failure](r.Reason)

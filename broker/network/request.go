@@ -29,7 +29,7 @@ type Request struct {
 	Received      time.Time     // like Arrived, but moved forward by some waits, such as a wait for earlier requests
 	Throttle      time.Duration // set by the handler: how long the client must wait because of its quotas
 	Exempt        bool          // set by the handler: the request does not count against the request-time quota
-	ByFollower    bool          // set by the handler: replication needs the response, so it needs no reservation (as with Exempt)
+	ByFollower    bool          // set by the handler: a follower sent the request. If this or Exempt is set, the response reserves no memory
 	AuditedToken  string        // set by the handler: the id of the delegation token that the request changes
 
 	// Body is the request after its header. It lies in a buffer that is reused when the handler returns, so the handler
@@ -57,7 +57,7 @@ type Request struct {
 
 	wait      waitState
 	workClock *time.Time // see StartWorkClock; nil while the request waits
-	claim     Claim      // is kept for the next use of the struct; see NewClaim
+	claim     Claim      // survives reset, so that the next request can reuse it; see NewClaim
 	hasClaim  bool
 
 	intercept func() // see InterceptResponse
@@ -176,9 +176,9 @@ func (r *Request) APIName() string {
 // for larger requests.
 const maxResponseMemory = 20 << 20
 
-// Charge accounts for bytes that are added to the response. They count against the request's ResponseBudget and against the memory
-// that all requests share, but Charge never waits. It reports whether the response may grow further; if not, the handler
-// rejects the remaining elements with ErrResponseTooLarge.
+// Charge counts size more bytes of the response, both in the request's ResponseBudget and in the memory pool. It never waits, even if the
+// pool is full. It reports whether the response may grow further. If not, the handler must reject the remaining elements of the request
+// with ErrResponseTooLarge.
 func (r *Request) Charge(size int) bool {
 	r.Spend(size)
 	if size > 0 {

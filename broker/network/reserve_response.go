@@ -11,7 +11,7 @@ import (
 
 // A large response reserves [responseMemory] in two steps.
 //
-//  1. Before the request is decoded, it waits for an estimated size, which depends on the request's size and number of elements.
+//  1. Before the request is decoded, it waits until an estimate of the response's size is reserved (awaitEstimatedResponse).
 //  2. Before the response is encoded, the reservation changes to the real size. This step must not wait, because it can run in any
 //     goroutine, and because the data of the response is in memory already. If there is no room, the response is dropped. A request
 //     of an [API.Repeatable] API then begins again at step 1, with the real size. For any other request the connection is closed.
@@ -19,8 +19,8 @@ import (
 // If a handler encodes its response itself, step 2 comes after the encoding. A small response skips both steps, so unread responses
 // never delay heartbeats, commits, or ordinary produces and fetches.
 //
-// A request always waits in this order: for response memory, then for [Server.Memory], then for a build permit. With different orders,
-// two requests could each hold the resource that the other one waits for.
+// A request always waits in this order: for response memory, then for [Server.Memory], then for a build permit (see buildPermits). With
+// different orders, two requests could each hold the resource that the other one waits for.
 
 const (
 	// tinyResponse is the size up to which a response never reserves memory.
@@ -34,8 +34,8 @@ func (c *Conn) fitsBuffer(size int) bool {
 	return size <= smallBufferSize || (size <= bufferSize && !c.server.buffers.isExhausted(c.shard()))
 }
 
-// isSmallResponse reports whether a response needs no reservation. Pipelined requests can have many responses in memory, so
-// the earlier ones count too.
+// isSmallResponse reports whether a response needs no reservation. With pipelined requests, many small responses can pile up in memory. So
+// if the connection's earlier responses hold more than bufferSize, only a tiny response counts as small.
 func (c *Conn) isSmallResponse(size int) bool {
 	if size <= tinyResponse {
 		return true
@@ -53,8 +53,8 @@ func (r *Request) newReservation() *responseReservation {
 }
 
 // awaitEstimatedResponse performs step 1 above. It estimates the size of the response from the request's number of array elements, and from
-// nameBytes, the bytes of the request that the response may repeat. Requests between nodes skip this step, because the requests that hold
-// the memory may be waiting for them.
+// nameBytes, the bytes of the request that the response may repeat. A request between nodes skips this step. Otherwise it could wait for
+// the memory of a client's request which in turn waits for it.
 func (r *Request) awaitEstimatedResponse(nameBytes, elements int) error {
 	size := nameBytes + elementResponseBytes*elements
 	if size <= bufferSize || r.reserved != nil {
@@ -91,7 +91,7 @@ func (r *Request) awaitResponseMemory(size int) error {
 			return net.ErrClosed
 		case <-check.C:
 		}
-		if r.Key != protocol.KeyProduce && c.hasClientDisconnected() { // as in awaitEarlierRequests
+		if r.Key != protocol.KeyProduce && c.hasClientDisconnected() { // a producer with acks=0 may disconnect, and its records must still be stored
 			return net.ErrClosed
 		}
 	}
@@ -136,8 +136,9 @@ func (r *Request) dropResponse(size int) {
 	r.Conn.closeAfterEarlierResponses(r)
 }
 
-// countResponse reserves the memory of a complete response. held is the result of heldBytes. The encoded bytes count in responseMemory, and
-// large attachments in Scratch count in convertedMemory. If countResponse returns false, the caller must call dropResponse.
+// countResponse reserves the memory of a complete response. held is how many bytes of the response are in memory; see heldBytes. The
+// encoded bytes count in responseMemory, and large attachments in Scratch count in convertedMemory. If countResponse returns false, the
+// caller must call dropResponse.
 func (r *Request) countResponse(held int) bool {
 	if held <= tinyResponse && r.reserved == nil {
 		return true

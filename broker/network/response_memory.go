@@ -24,7 +24,8 @@ const overflowSlots = 2
 // The limit does not cover the data that a handler collects before it reserves. The handlers of Produce, Fetch, DescribeConfigs and
 // BarnabasAdmin even encode their responses before they reserve the exact size.
 //
-// Invariant: as long as the limit does not change, the field shared is within the limit, and no waiting reservation could be granted.
+// Invariant: the reservations without a slot are within the limit, and a reservation waits only if it cannot be granted. Both can be false
+// for a while after the limit has changed.
 //
 // Lock order: Conn.mu, then mu.
 type responseMemory struct {
@@ -167,12 +168,12 @@ func (m *responseMemory) grantWaitingLocked() {
 }
 
 // blocking returns the granted reservations whose memory a starved client needs, with their sizes. A client is starved if one of its
-// reservations is waiting, or was rejected since the last call. The caller closes the connections of these reservations if they do not
-// read.
+// reservations is waiting, or was rejected since the last call. The caller closes the connection of such a reservation if its client does
+// not read.
 //
-// A client must not be able to get other clients disconnected by using up its own share. So the result contains a reservation only if its
-// client holds at least as much memory as a starved client, which includes the starved client itself. If a starved client has no slot, the
-// result also contains the reservations in the slots.
+// A client must not be able to get other clients disconnected by using up its own share. So a reservation is returned only if its client
+// holds at least as much memory as some starved client. A starved client's own reservations always meet that condition. If a starved client
+// has no slot, the result also contains the reservations in the slots.
 func (m *responseMemory) blocking() map[*responseReservation]int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -153,7 +153,7 @@ func New(o Options) *Server {
 // openPools creates the server's memory pools in the node's budget, and derives the limits for a single request.
 func (s *Server) openPools() {
 	budget, setBytes := s.options.Memory, s.options.RequestMemoryBytes
-	// If queued.max.request.bytes is set, the pools from open have fixed sizes in proportion to that setting.
+	// If queued.max.request.bytes is set, the function open creates pools of a fixed size, in proportion to that setting.
 	open := func(p mempool.Pool) *mempool.Account {
 		if setBytes > 0 {
 			return budget.OpenFixed(p.InProportion(mempool.Decoded, setBytes))
@@ -198,8 +198,8 @@ func (s *Server) Configure(settings Settings) {
 	s.closeExcess()
 }
 
-// TimeEachRequest sets how requests that arrived in the same read are timed. If it is enabled, each request's time starts
-// when the previous request has been handled. Otherwise it starts at the read. Request-time quotas need it enabled.
+// TimeEachRequest sets how requests that arrived in the same read are timed. If on is true, each request's time starts when the previous
+// request has been handled. Otherwise the time of all these requests starts at the read. Request-time quotas need on to be true.
 func (s *Server) TimeEachRequest(on bool) { s.timeEach.Store(on) }
 
 // Serve begins to accept connections.

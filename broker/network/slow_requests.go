@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// slowRequestWindow is how long a partially received request may arrive at less than minRequestRate before its connection is closed. It is
-// longer than the request timeout of clients. Most clients start that timeout when they send the first byte, so they have given up by then.
+// slowRequestWindow is the time over which the arrival rate of a partially received request is measured. If the rate is below
+// minRequestRate, the connection is closed. The window is longer than the request timeout of clients, and most clients start that timeout
+// when they send the first byte. So the client has usually given up before the connection is closed.
 const slowRequestWindow = time.Minute
 
 // minRequestRate is the minimum rate, in bytes per second, at which a request must arrive during a slowRequestWindow.
@@ -24,7 +25,7 @@ type receiveRateMeter struct {
 	since atomic.Int64
 
 	// Used by the reading goroutine alone.
-	start int64 // start of the window, moved forward by the time in which the broker did not wait; 0 if there is no window
+	start int64 // the start of the window, or 0; markWaiting moves it forward, to exclude time in which the broker did not read
 	left  int64 // when the broker last stopped waiting
 	bytes int   // bytes that have arrived in the window
 }

@@ -105,7 +105,7 @@ func (c *Conn) discardArrived(most int) (left int, over bool) {
 	return left, over || err != nil
 }
 
-// isClosedByPeer reports whether the peer has closed or reset the connection, even if bytes before that are unread.
+// isClosedByPeer reports whether the peer has closed or reset the connection, even if the socket still holds unread bytes.
 func isClosedByPeer(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLRDHUP) }
 
 // isReadable reports whether a read would return without waiting for the peer.

@@ -39,8 +39,8 @@ func (t Testing) Sweep(later time.Duration) {
 	t.s.closeBlockingResponses(now)
 }
 
-// BeginWriting simulates the moment at which another goroutine is about to write to the connections, after nothing has been
-// written to them for the given duration.
+// BeginWriting advances the server's clock by idle, and then marks all connections as being written to. That simulates a write that is just
+// about to begin after a long pause.
 func (t Testing) BeginWriting(idle time.Duration) {
 	t.s.coarseNow.Add(int64(idle / time.Second))
 	t.s.mu.Lock()

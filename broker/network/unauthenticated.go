@@ -92,10 +92,12 @@ type unauthenticatedEntry struct {
 // limit, the new connection is refused at once. If the listener is at its limit, admit first waits for room, so that no client fails
 // because of a short burst.
 //
-// That wait also delays all connections behind this one in the kernel's backlog. Logins that wait for the broker itself never count as
-// stalled, so a flood of such logins could keep out every other client. A listener therefore has a budget for waiting. The budget is
-// stalledAge, and it refills while about 1,500 connections arrive. If the budget is used up, admit closes a login of a network that has
-// more unauthenticated connections than the new connection's network. If it finds none, it refuses the new connection.
+// That wait must be limited, because it also delays all connections in the kernel's backlog. A flood of logins that wait for the broker
+// itself never counts as stalled, and could otherwise keep out every other client. So each listener has a waiting budget of stalledAge.
+// Each new connection refills a little of the budget, and about 1,500 connections refill all of it.
+//
+// If the budget is used up, admit does not wait. It closes a login from a network that has more unauthenticated connections than the new
+// connection's network (see findEvictable). If there is no such login, admit refuses the new connection.
 func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip netip.Addr) bool {
 	ip = limit.NetworkOf(ip)
 	u.addWait(l, -stalledAge*4/3/time.Duration(u.limits.connections)) // each new connection refills a part of the budget
@@ -176,8 +178,8 @@ func (ls *loginList) unprotected(yield func(*Conn) bool) {
 	}
 }
 
-// findStalled returns the oldest stalled connection that is not protected, or nil. If it finds none, it returns nil without searching for
-// the next admissionInterval. Otherwise each connection of a flood would cost a walk through the whole list.
+// findStalled returns the oldest stalled connection that is not protected, or nil. After a search that finds none, all calls during the
+// next admissionInterval return nil at once. Otherwise each connection of a flood would cost a walk through the whole list.
 func (ls *loginList) findStalled(now time.Time) *Conn {
 	if now.Before(ls.searchAt) {
 		return nil
@@ -191,13 +193,16 @@ func (ls *loginList) findStalled(now time.Time) *Conn {
 	return nil
 }
 
-// findEvictable returns a connection to close in favor of a new one, or nil. own is the number of unauthenticated connections that
-// the new connection's network has already. The result belongs to the network with the most such connections, which must be more than own.
-// Within that network, the oldest unprotected login that has not begun is preferred, so that no work on a handshake is wasted.
+// findEvictable returns a connection to close in favor of a new one, or nil. own is the number of unauthenticated connections that the new
+// connection's network has already.
 //
-// If that network has only one connection more than own, closing it does not make the distribution more even. We must still allow that, or
-// a flood from thousands of networks, with one connection each, would keep out all other clients. But in this case the closed connection
-// must be at least stalledAge old. Otherwise each new connection could be replaced at once by the next.
+// The result comes from the network with the most unauthenticated connections, and only if that network has more than own. Within that
+// network, findEvictable takes the oldest unprotected login. It prefers a login that has not begun, so that no work on a handshake is
+// wasted.
+//
+// If that network has only one connection more than own, closing one of them does not make the distribution more even. We must still allow
+// that, or a flood from thousands of networks, with one connection each, would keep out all other clients. But in this case the closed
+// connection must be at least stalledAge old. Otherwise each new connection could be replaced at once by the next.
 func (ls *loginList) findEvictable(own int, now time.Time) (found *Conn) {
 	most := own
 	for c := range ls.unprotected {

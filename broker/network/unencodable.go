@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ReplyUnencodable ends a request for whose response [protocol.AppendResponse] has returned err. The client gets
-// UNKNOWN_SERVER_ERROR for each resource of the request, which may have taken effect. If the response has no place for an
+// ReplyUnencodable ends a request whose response cannot be encoded. err is the error from [protocol.AppendResponse]. The client gets
+// UNKNOWN_SERVER_ERROR for each resource of the request, although the request may have taken effect. If the response has no place for an
 // error code, or the request is no longer in memory, the connection is closed.
 func (r *Request) ReplyUnencodable(err error) {
 	r.Conn.logger().Error("a response cannot be encoded", "api", r.APIName(), "version", r.Version, "err", err)
@@ -26,8 +26,8 @@ func (r *Request) ReplyUnencodable(err error) {
 }
 
 // unencodableBody encodes a response to req that reports err. It returns false if that is not possible. Some responses have no field for an
-// error code, and a client would read them as a success. To detect that, it also encodes the response with the code NONE, and compares the
-// two.
+// error code, and a client would read them as a success. To detect that, unencodableBody also encodes the response with the code NONE, and
+// checks that the bytes differ.
 func unencodableBody(req kmsg.Request, err error) ([]byte, bool) {
 	cause, ok := errors.AsType[*protocol.Error](err)
 	if !ok || req == nil {

@@ -101,13 +101,13 @@ func (s *Server) findUnread(now int64) (found []unreadResponses) {
 	return found
 }
 
-// pickUnread chooses which connections to close. It begins with the clients that hold the most memory, and with their connections that have
-// been without progress longest. It aims to free the memory beyond the limit. If a client is starved, it aims to free another quarter of
-// the limit.
+// pickUnread chooses which connections to close. It goes through the clients from the largest holder of memory to the smallest. Within one
+// client, it begins with the connection that has been without progress longest. It aims to free the memory beyond the limit. If a client is
+// starved, it aims to free another quarter of the limit.
 //
-// A client must not be able to get other clients disconnected by using up its own share. So for a starved client, pickUnread chooses only
-// clients that hold at least as much memory as that client. If the limit is exceeded only because some clients hold more than half of it,
-// only those clients are chosen.
+// A client must not be able to get other clients disconnected by using up its own share. So to help a starved client, pickUnread chooses
+// only clients that hold at least as much memory as the starved one. Likewise, some clients may hold more than half of the limit. If only
+// their surplus causes the excess, only their connections are chosen.
 func pickUnread(unread []unreadResponses, use convertedUse) (picked []unreadResponses) {
 	slices.SortFunc(unread, func(a, b unreadResponses) int {
 		return cmp.Or(cmp.Compare(b.ofClient, a.ofClient), cmp.Compare(b.seconds, a.seconds))

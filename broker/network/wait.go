@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A request waits in one of two ways: [Request.Wait] blocks its connection, and [Request.Park] does not. Both take a reason, which
-// selects the rules below, and a deadline. docs/internals/handlers.md lists the waits of all APIs.
+// A request waits in one of two ways: [Request.Wait] blocks its connection, and [Request.Park] does not. Both take a deadline and a
+// [Reason]. The reason selects the waitRules that apply. docs/internals/handlers.md lists the waits of all APIs.
 
 // Reason says what a request waits for.
 type Reason uint8
@@ -15,28 +15,31 @@ type Reason uint8
 const (
 	notWaiting       Reason = iota
 	ForStore                // the metadata store
-	ForZooKeeper            // the same, for a change that goes on past its deadline while its client is connected
-	ForService              // the audit log, the schema registry, the object store, the pool of codecs or other brokers
-	ForProof                // a proof that this broker still leads
+	ForZooKeeper            // a change in ZooKeeper; the wait goes on past its deadline while the client is connected
+	ForService              // the audit log, the schema registry, the object store, memory for compression, or other brokers
+	ForProof                // a proof that this broker still leads a partition
 	ForCoordinator          // a coordinator, which usually waits until its write is replicated
 	ForReplicas             // followers, or a sync of the disk
-	ForMarkers              // the same, for transaction markers on a multiplexed connection
+	ForMarkers              // like ForReplicas, for transaction markers on a multiplexed connection
 	ForMembers              // the other members of a group
 	ForRecords              // new records
-	ForSharedRecords        // the same, for a member of a share group
+	ForSharedRecords        // like ForRecords, for a member of a share group
 )
 
 // waitRules say how a wait affects the request's connection and memory.
 type waitRules struct {
-	// isHold means that the time is added to the session of a group's member, whose heartbeats may be queued behind the request.
-	// That is not done for the waits that Apache Kafka has too. A dead member would otherwise be removed later than it is there.
+	// isHold means that the wait extends the session timeout of a group member on this connection, because the member's heartbeats may be
+	// queued behind the waiting request. It is false for waits that also occur in Apache Kafka. Otherwise we would remove a dead member
+	// later than Apache Kafka does.
 	isHold bool
-	// endsOnClose means that the wait has no purpose without the client. Other waits go on, because a change has begun.
+	// endsOnClose means that the wait ends when the connection closes, because only the client needs the result. Other waits go on, because
+	// their request has begun to change something.
 	endsOnClose bool
-	// checkInterval is how often the wait checks whether other requests need its memory, and then ends. It is 0 for never.
+	// checkInterval is how often the connection checks whether other requests need the memory of the waiting request, and whether the
+	// client has disconnected. In both cases the wait ends. 0 means that there are no checks.
 	checkInterval time.Duration
-	// freesMemory means that the request gives up its decoded message and its memory, because it may be waiting for the very
-	// requests that need this memory.
+	// freesMemory means that Park drops the request's decoded message and releases its memory. The request may be waiting for other
+	// requests, such as the JoinGroup requests of other members, and those may need this memory before they can start.
 	freesMemory bool
 }
 
@@ -57,8 +60,9 @@ var rulesOf = [...]waitRules{
 // only a group knows when its rebalance ends.
 var OwnDeadline time.Time
 
-// MaxCoordinatorWait limits a wait for a coordinator. A write of the transaction coordinator has no timeout, and normally ends when
-// a hanging follower leaves the ISR. This limit is well above that time, and above the timeouts of clients.
+// MaxCoordinatorWait limits a wait for a coordinator. A write of the transaction coordinator has no timeout of its own. If a follower
+// hangs, the write normally ends when that follower leaves the ISR. This limit is well above the time that the ISR takes to shrink, and
+// above the timeouts of clients.
 const MaxCoordinatorWait = 2 * time.Minute
 
 // waitState is the present wait of a request. It is guarded by conn.mu.
@@ -67,17 +71,18 @@ type waitState struct {
 	isBlocking bool
 	isOver     bool      // end has been called
 	deadline   time.Time // zero if the connection does not enforce one
-	checkAt    time.Time // of the next check for memory and for a disconnect; zero if there is none
+	checkAt    time.Time // the time of the next check (see waitRules.checkInterval); zero if there is none
 	end        func()
 }
 
-// Wait is the blocking wait. It calls wait, which must return when its context ends, and must not respond. The context ends at the
-// deadline, when the server stops, or earlier if the rules of the reason say so.
+// Wait lets a handler block. The handler passes the blocking code as the function wait, which must return when its context ends, and must
+// not respond to the request. The context ends at the deadline, when the server stops, or earlier if the waitRules of the reason say so.
 //
-// The responses to earlier requests are sent first, and other requests can use the build permit. The time counts as [Remote], and
-// not as work; see [Request.StartWorkClock].
+// Before it blocks, Wait starts to send the responses to earlier requests. If the request holds a build permit (see buildPermits), Wait
+// releases the permit until the wait is over. The time of the wait counts in the phase [Remote], and not as work; see
+// [Request.StartWorkClock].
 //
-// Only the goroutine that owns the request may call Wait. If that is not the reading goroutine, the request must have been parked.
+// Only the goroutine that is handling the request may call Wait. If that is not the reading goroutine, the request must have been parked.
 func (r *Request) Wait(reason Reason, deadline time.Time, wait func(ctx context.Context)) {
 	c, began := r.Conn, time.Now()
 	ctx, cancel := r.Context(), context.CancelFunc(func() {})
@@ -92,7 +97,8 @@ func (r *Request) Wait(reason Reason, deadline time.Time, wait func(ctx context.
 	defer cancel()
 	state.end = cancel
 
-	// The clock is taken away during the wait, so that a wait inside this one does not move it a second time.
+	// When the wait ends, we move the work clock forward by the length of the wait. The function wait may call Wait again, and that inner
+	// call must not move the clock too. So r.workClock is nil until we return.
 	if clock := r.workClock; clock != nil {
 		r.workClock = nil
 		defer func() { r.workClock, *clock = clock, clock.Add(time.Since(began)) }()
@@ -100,7 +106,9 @@ func (r *Request) Wait(reason Reason, deadline time.Time, wait func(ctx context.
 	c.mu.Lock()
 	isNested := r.wait.reason != notWaiting
 	c.mu.Unlock()
-	if isNested { // the outer wait has done the rest, and this may not be the reading goroutine
+	// If the request is parked or inside another Wait, the steps below have been taken care of. We must also skip them because they belong
+	// to the reading goroutine, and we may be in another goroutine.
+	if isNested {
 		wait(ctx)
 		return
 	}
@@ -129,14 +137,18 @@ func (r *Request) Wait(reason Reason, deadline time.Time, wait func(ctx context.
 	r.Outcome.Times[Remote] += time.Since(began)
 }
 
-// Park is the parked wait. The handler returns after it, and another goroutine responds. Until then, the connection sends earlier
-// responses, reads on, and starts the requests that may overlap with this one. A second call replaces the wait.
+// Park lets a request wait without blocking its connection. The handler calls Park and returns, and another goroutine responds later. In
+// the meantime the connection sends earlier responses, continues to read, and starts the requests that may overlap with this one. A second
+// call of Park replaces the first wait.
 //
-// At the deadline, or earlier if the rules of the reason say so, end is called once, in a goroutine of its own. It must lead to a
-// response. The response can also come just before that call, and the request is then reused, so end must find that out from the
-// handler's own state. If end is nil, the connection is closed instead. The handler still has to respond, unless it has a [Claim].
+// The wait ends at the deadline, or earlier if the waitRules of the reason say so. The function end is then called once, in a goroutine of
+// its own, and must cause a response. But another goroutine may have responded just before that call, and r may have been reused. So end
+// must check the handler's own state before it uses r.
 //
-// A request that is not pipelined, and whose handler returns without a response or a call of Park, is parked for a coordinator.
+// If end is nil, the connection is closed when the wait ends. The handler must still respond to the request, unless it uses a [Claim].
+//
+// A handler may also return without a response and without calling Park. The connection then parks the request itself, with the reason
+// ForCoordinator, unless the API is pipelined.
 func (r *Request) Park(reason Reason, deadline time.Time, end func()) {
 	c, freesMemory := r.Conn, rulesOf[reason].freesMemory
 	r.workClock = nil
@@ -157,8 +169,9 @@ func (r *Request) Park(reason Reason, deadline time.Time, end func()) {
 	freed.Release()
 }
 
-// parkLastRequestLocked parks the last request for a coordinator, if its handler has returned without a response. The reading
-// goroutine calls it before it goes on to other work. A pipelined request is left out, because its handler may just hold it back.
+// parkLastRequestLocked parks the connection's last request with the reason ForCoordinator, if its handler has returned without responding
+// or parking. The reading goroutine calls it before it goes on to other work. A pipelined request is not parked, because its handler may be
+// holding it back for batching; see [ConnHandler.Flush].
 func (c *Conn) parkLastRequestLocked() {
 	r := c.tail
 	if c.isHandling || r == nil || r.done || r.API == nil || r.API.Pipelined || r.wait.reason != notWaiting {
@@ -168,9 +181,13 @@ func (c *Conn) parkLastRequestLocked() {
 	c.setWaitLocked(r, waitState{reason: ForCoordinator, deadline: now.Add(MaxCoordinatorWait)}, now)
 }
 
-// StartWorkClock sets *began to the moment at which the work on the request began, which is now for a parked request. Each later
-// wait for memory, and each call of Wait, moves *began forward by its length, until the request is parked. So the time since *began
-// is the work alone. The caller owns the variable, because it reads it after the response, when the request has been reused.
+// StartWorkClock starts to measure how long the broker works on the request, without its waits. The caller gets the result later as
+// time.Since(*began).
+//
+// StartWorkClock sets *began to the moment at which the work began. For a parked request, that moment is now. Each later wait for memory,
+// and each call of Wait, moves *began forward by the length of that wait. After a call of Park, *began no longer moves.
+//
+// The variable belongs to the caller, because the caller reads it after the response, when r may have been reused.
 func (r *Request) StartWorkClock(began *time.Time) {
 	r.workClock = began
 	if r.clock.waitBegan.IsZero() {
@@ -186,7 +203,8 @@ func (c *Conn) setWaitLocked(r *Request, w waitState, now time.Time) {
 	if rules.isHold && c.observer != nil {
 		c.observer.BeginHold()
 	}
-	// During a parked wait the reading goroutine notices a disconnect, so only reserved memory needs a check.
+	// The periodic check looks for a disconnect, and for other requests that need our memory. During a parked wait, the reading goroutine
+	// notices a disconnect by itself. So a parked request needs the check only if it holds memory.
 	if rules.checkInterval > 0 && (w.isBlocking || r.admitted.IsReserved()) {
 		w.checkAt = now.Add(rules.checkInterval)
 	}
@@ -204,14 +222,15 @@ func (c *Conn) endWaitLocked(r *Request) {
 	r.wait = waitState{}
 }
 
-// checkWaitLocked ends the wait of r if that is due, and otherwise makes sure that the alarm goes off for its next check.
+// checkWaitLocked ends the wait of r if its deadline has passed or its waitRules say so. Otherwise it sets the connection's alarm, a timer,
+// for the next check.
 func (c *Conn) checkWaitLocked(r *Request, now time.Time) {
 	w := &r.wait
 	if w.reason == notWaiting || w.isOver {
 		return
 	}
 	hasPassed := func(t time.Time) bool { return !t.IsZero() && !now.Before(t) }
-	// While the reading goroutine is blocked, nothing reads the socket, so only a look at it shows a disconnect.
+	// During a blocking wait, no goroutine reads the socket, so a disconnect would go unnoticed. We have to ask the socket.
 	hasClientLeft := func() bool { return c.closed || (w.isBlocking && c.hasClientDisconnected()) }
 	if w.reason == ForZooKeeper && hasPassed(w.deadline) && !hasClientLeft() {
 		w.deadline = now.Add(disconnectCheckInterval)
@@ -242,8 +261,9 @@ func (c *Conn) checkWaitLocked(r *Request, now time.Time) {
 	}
 }
 
-// setAlarmLocked makes the connection check its waits at the given time, unless it does so earlier. Most waits end long before their
-// deadline, and leave the alarm alone. So a busy connection sets it about once for each timeout, and not for each request.
+// setAlarmLocked sets the connection's alarm, a timer that calls checkWaitsLocked, to the given time. It does nothing if the alarm is set
+// to an earlier time already. A wait that ends before its deadline does not cancel the alarm. So a busy connection resets the timer about
+// once per timeout period, and not for each request.
 func (c *Conn) setAlarmLocked(at time.Time) {
 	if at.IsZero() || (!c.alarmAt.IsZero() && !at.Before(c.alarmAt)) {
 		return
@@ -272,18 +292,23 @@ func (c *Conn) checkWaitsLocked() {
 	}
 }
 
-// IsAbandoned reports whether a response would no longer reach the client. Only the reading goroutine may call it, or another
-// goroutine while that one waits for a handler.
+// IsAbandoned reports whether a response would no longer reach the client. Normally only the reading goroutine may call it. Another
+// goroutine may call it while the reading goroutine is blocked in a handler.
 func (c *Conn) IsAbandoned() bool { return c.isClosed() || c.hasClientDisconnected() }
 
 const (
-	// longProofWait is the length of a wait for a proof after which the next one has time for readAhead, which takes readAheadTime.
+	// readAhead delays a request by up to readAheadTime, which is acceptable only if proofs are slow anyway. So Wait calls readAhead only
+	// if the connection's previous wait for a proof took at least longProofWait.
 	longProofWait = 5 * time.Millisecond
 	readAheadTime = time.Millisecond
 )
 
-// readAhead reads the requests that wait behind the present one, so that they have the same time of arrival. One read does that
-// on a bare socket, but with TLS it returns a single record. An error is left to the next read.
+// readAhead reads the requests that the client has sent after the present one into the buffer. It is called before a wait for a proof of
+// leadership. A proof is valid only for requests that arrived before it began. If these requests were read only after the wait, they would
+// get a later Request.Arrived, and would need a proof of their own.
+//
+// A bare socket does not need readAhead, because one read returns all bytes that have arrived. With TLS, one read returns only one TLS
+// record. readAhead ignores errors, and leaves them to the next regular read.
 func (c *Conn) readAhead() {
 	if c.raw != nil || c.buffer == nil || c.hasFrame() {
 		return

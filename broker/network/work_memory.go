@@ -9,8 +9,8 @@ import (
 // are several pools because requests wait for each other. For example, a write waits for the fetches of followers. If both used one pool,
 // waiting writes could fill it, and the fetches could never start. A request may wait only for requests of a later pool in the list below.
 //
-// One client may use half of a pool, or more if that is a single request. A request reserves from its client's share first, and then from
-// the pool. It waits for this memory at most once, and holds no memory of these pools before that.
+// One client's share is half of a pool. A single larger request is admitted if the client holds nothing else. A request reserves from its
+// client's share first, and then from the pool. A request waits for work memory at most once, and holds none when that wait begins.
 type workPoolID uint8
 
 const (
@@ -45,9 +45,10 @@ func (c *Conn) releaseMemory(id workPoolID, bytes int64) {
 	}
 }
 
-// acquireMemory waits until there is memory for a request. Only the reading goroutine calls it. Before it blocks, it sends
-// the responses that are ready. The client may be waiting for them before it sends the request that lets other requests
-// finish and release their memory.
+// acquireMemory waits until there is memory for a request. Only the reading goroutine calls it.
+//
+// Before it blocks, acquireMemory sends the responses that are ready. Otherwise there could be a deadlock: the client may need one of these
+// responses before it sends its next request, and the requests that hold the memory may be waiting for that next request.
 func (r *Request) acquireMemory(id workPoolID, bytes int64) WorkMemory {
 	c := r.Conn
 	memory := WorkMemory{conn: c, pool: id, bytes: bytes}
