@@ -57,8 +57,8 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 	if err := p.unproven[partition]; err != nil {
 		return nil, opts, err
 	}
-	// Copy the checks before AuditAccess. If it has to wait for the audit log, the wait flushes the connection's run, and a failed append
-	// of the run clears p.c.target. The schema checks would then be skipped.
+	// Copy the topic's schema checks before AuditAccess. AuditAccess may wait for the audit log, and each wait first flushes the
+	// connection's run. If that append fails, it clears p.c.target, and without the copy we would skip the schema checks.
 	checks := p.c.target.checks
 	if p.c.target.isAudited {
 		if err := p.h.AuditAccess(p.r, checked.image, acl.Write, topic.name); err != nil {
@@ -165,8 +165,8 @@ func (p *produce) check() checkedRequest {
 	return checkedRequest{image: image, err: requestErr, deniedTxn: deniedTxn}
 }
 
-// checkBatchHeaders returns an error if the records of some partition do not begin with a batch. That error fails the whole request, as
-// in Apache Kafka, which finds it while it searches the request for transactional batches.
+// checkBatchHeaders returns an error if the records of some partition do not begin with a batch. That error fails the whole request, as in
+// Apache Kafka. Apache Kafka notices such records while it searches the request for a transactional batch.
 func (p *produce) checkBatchHeaders() error {
 	for t := range p.req.Topics {
 		for i := range p.req.Topics[t].Partitions {

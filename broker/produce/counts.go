@@ -50,8 +50,8 @@ func (p *produce) explain(out *protocol.ProduceResponsePartition, err error) {
 	if activity.RowOf(out.ErrorCode).About == acl.TransactionalIDResource {
 		names.TransactionalID = string(p.req.TransactionalID)
 	}
-	// Explain ignores a failure that the request has already recorded, and limits the failures with one code. We log only the failures
-	// that it records, so a request with many partitions does not write a line for each.
+	// A request with many partitions must not write a log line for each. Request.Explain skips repeated failures, and records only a few
+	// for each error code. So we log a failure only if Explain has recorded it.
 	known := len(p.r.Outcome.Failures)
 	p.r.Explain(out.ErrorCode, names, err)
 	if len(p.r.Outcome.Failures) == known {

@@ -49,7 +49,8 @@ func (c *Connection) detach(p *produce, checked checkedRequest) bool {
 	if earlier == nil && !awaitsCoordinator {
 		return false
 	}
-	// With acks=0 an error closes the connection, and an exceeded quota pauses it. Both must happen before the next request starts.
+	// Two effects of a request must happen before the next request starts, so such a request cannot be detached. With acks=0, an error
+	// closes the connection. And with any acks, an exceeded quota mutes the connection.
 	if p.req.Acks == 0 || request.ThrottleMs(p.r) > 0 {
 		return false
 	}

@@ -36,14 +36,15 @@ type produce struct {
 	// verified lists the partitions that receive transactional batches, in the order of the request, each with the result of its
 	// verification. It is cleared after the last append.
 	verified []verifiedPartition
-	passed   int          // the number of entries of verified that verificationOf has skipped
+	passed   int          // the index in verified at which verificationOf continues its search
 	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.parkUntilAcked has registered them all
 	mu       sync.Mutex   // guards the fields resp and ended while acknowledgements arrive
 	ended    bool         // onAck or onTimeout has taken on the task of sending the response
 	gaveUp   atomic.Bool  // the timeout has passed
 
-	// unproven is nil unless produce.awaitProof has found partitions without a proof of leadership. It holds the error for each of these
-	// partitions, or nil if the proof has arrived during the wait.
+	// unproven has a key for each partition that lacked a proof of leadership when produce.awaitProof began. The value is the error with
+	// which the partition is rejected. If the proof arrived during the wait, there is no error. The map is not created if no partition
+	// lacked a proof.
 	unproven map[*replication.Partition]error
 
 	coordinatorResult chan verifyResult // nil unless the coordinator has been asked
@@ -149,8 +150,9 @@ func (p *produce) appendAll(checked checkedRequest) {
 			if err == nil {
 				err = p.append(partition, records, opts, out, &counts)
 			}
-			// If the producer retries these records, the log must not store its later batches first. An error of the whole request is not
-			// reported to the log, because the retry of such a request would fail again.
+			// The producer may retry the rejected batch, and may have sent later batches already. A log that does not know the producer yet
+			// would accept them, and they would overtake the retry. NoteRejected makes the log reject them instead. The call is not needed
+			// if the whole request is invalid (checked.err), because its retry would fail again.
 			if err != nil && checked.err == nil {
 				p.h.logs.NoteRejected(protocol.TopicPartition{Topic: topic.name, Partition: out.Index}, topic.id, records, err)
 			}
@@ -248,8 +250,8 @@ func (p *produce) failPartition(out *protocol.ProduceResponsePartition, err erro
 	}
 }
 
-// rejectedByLog reports whether err is a rejection by the log itself for which Apache Kafka's response includes the log
-// start offset. Such a response has an error message only if the error concerns individual records.
+// rejectedByLog reports whether the response to a failed append includes the log start offset. As in Apache Kafka, it does for most errors
+// with which a log rejects records. The exceptions are the error codes below, and malformed records.
 func rejectedByLog(err error) bool {
 	switch request.CodeOf(err) {
 	case protocol.ErrUnknownTopicOrPartition, protocol.ErrNotLeaderOrFollower, protocol.ErrMessageTooLarge,
@@ -301,8 +303,8 @@ func (p *produce) finishAcksZero() {
 
 // parkUntilAcked parks the request until every partition has its acknowledgement or the timeout has passed.
 func (p *produce) parkUntilAcked() {
-	// If the client has exceeded a quota, ThrottleMs stops reading from the connection. That must happen now and not with the response,
-	// because the next Produce request does not wait for this response.
+	// If the client has exceeded a quota, ThrottleMs mutes the connection. That must happen now and not with the response, because the next
+	// Produce request starts without waiting for this response.
 	p.resp.ThrottleMs = request.ThrottleMs(p.r)
 	timeout := time.Duration(p.req.TimeoutMs) * time.Millisecond
 	isIdempotent := p.isIdempotent()

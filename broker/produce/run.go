@@ -77,9 +77,10 @@ func (t *cachedPartition) partitionOf(h *Handlers, image *metadata.Image, topic 
 	return partition
 }
 
-// fitsRun reports whether a request may be appended as part of a run. It must write to a single partition, and there must be a run
-// already or a further request in the read buffer. fitsRun affects only the time of the append. Whether the records are accepted is
-// decided by [produce.admit].
+// fitsRun reports whether a request may be appended as part of a run. The request must write to a single partition. It also needs other
+// requests to be appended with: either a run that has begun, or a further request in the read buffer.
+//
+// fitsRun affects only when the records are appended. Whether the records are accepted is decided by [produce.admit].
 func (c *Connection) fitsRun(p *produce) bool {
 	if (c.run == nil && !c.conn.HasNextRequest()) || len(p.req.Topics) != 1 || len(p.req.Topics[0].Partitions) != 1 {
 		return false

@@ -74,7 +74,8 @@ func (part *keysOrValues) schemaID(r *protocol.Record) (id schemaid.Name) {
 	return id
 }
 
-// checkSchemaIDs returns an error unless every checked key or value is null or has the id of a schema in the topic's subject.
+// checkSchemaIDs checks the keys, the values or both, as checks says. Each of them must be null, or must have the id of a schema that is
+// registered under the topic's subject, such as "orders-value". Otherwise checkSchemaIDs returns an error.
 //
 // It collects all ids first, and queries the registry afterwards. Reading a compressed batch takes memory that all requests of the broker
 // share. If we held that memory during the query, a slow registry would delay other producers too.
@@ -115,7 +116,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 		// If some record has no id at all, the batch is rejected anyway, so we do not query the registry.
 		if len(part.unknown) > 0 && !part.unknown[schemaid.Name{}] {
 			if err := p.removeKnownSchemaIDs(subject, part.unknown); err != nil {
-				// Clients retry after this error without refreshing their metadata.
+				// We use NOT_ENOUGH_REPLICAS because clients retry after it without refreshing their metadata.
 				return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The schemas of the subject %s cannot be read now: %v", subject, err)
 			}
 		}

@@ -26,8 +26,8 @@ func (h *Handlers) checkStoredBytes(partition *replication.Partition, records []
 	return rejection
 }
 
-// countStoredBytes adds the size of an append, for all replicas, to the usage of the topic's tenants. The stored bytes are measured only
-// at intervals. Without this count, a tenant could go on writing beyond its limit until the next measurement.
+// countStoredBytes adds the size of an append, multiplied by the number of replicas, to the usage of the topic's tenants. The stored bytes
+// are measured only at intervals. Without this count, a tenant could go on writing beyond its limit until the next measurement.
 func (h *Handlers) countStoredBytes(partition *replication.Partition, info *log.AppendInfo) {
 	growth := h.TenantGrowth.Load()
 	if growth == nil || info.Duplicate {

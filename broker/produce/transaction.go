@@ -70,9 +70,10 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 	return nil
 }
 
-// startVerification starts the verification in the partition's log. hosted is nil if this broker has no replica. If this broker does not
-// lead the partition, startVerification records an error, so that the batch is rejected. Otherwise a broker that became leader just
-// before the append would append the batch unverified.
+// startVerification starts the verification in the partition's log. hosted is nil if this broker has no replica.
+//
+// If this broker does not lead the partition, startVerification records an error, so that the batch is rejected. We cannot leave that
+// rejection to the append: the broker could become leader just before the append, and would then store the batch unverified.
 func (v *verifiedPartition) startVerification(hosted *replication.Partition, producer txn.Producer) {
 	if hosted == nil {
 		v.err = protocol.ErrNotLeaderOrFollower
