@@ -141,9 +141,10 @@ func (s *sensor) spendTokens(m *Manager, amount float64, now time.Time) {
 	s.bucket.tokens = min(burst, s.bucket.tokens-amount)
 }
 
-// MaxFetchBytes returns how many bytes one fetch response may carry. That is what the quota allows in Options.Windows-1 samples, the
-// shortest time over which a rate is computed. [Client.Take] could reject a larger response even if the client had been idle.
-// MaxFetchBytes reports false if the client has no quota.
+// MaxFetchBytes returns how many bytes one fetch response may carry, or false if the client has no quota.
+//
+// A rate is averaged over at least Options.Windows-1 samples, and the result is what the quota allows in that time. A larger response could
+// exceed the quota all by itself, so [Client.Take] could reject it even if the client had been idle.
 func (c *Client) MaxFetchBytes(m *Manager, user, clientID string, now time.Time) (int64, bool) {
 	s, bound := c.sensorAndLimit(m, Fetch, user, clientID, now)
 	if s == nil {

@@ -64,8 +64,8 @@ func namedQuota(name string) metadata.QuotaName { return metadata.QuotaName{Set:
 
 var byDefault = metadata.QuotaName{Set: true}
 
-// Find returns the bound of the most specific quota that applies to a client. ok is false if none applies. The result shared identifies
-// the clients whose usage is added up and compared with that bound:
+// Find returns the bound of the most specific quota that applies to a client. ok is false if none applies. Several clients can share one
+// quota, so that the sum of their usage is compared with the bound. The second result names those clients:
 //
 //   - A quota for a user is shared by all clients of that user.
 //   - A quota for a user and a client id is shared by the clients with that user and that id.

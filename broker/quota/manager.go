@@ -23,7 +23,8 @@ type Options struct {
 	ControllerWindowSize time.Duration // controller.quota.window.size.seconds; 1 s
 	// MaxSensors limits the number of sensors, each of which measures the usage of one quota entity, such as a client id. The limit is
 	// needed because clients choose their ids freely. One client (a user at an address) may create up to MaxSensors sensors, and all
-	// clients together twice as many. The further ids of a client share one sensor, its overflow sensor. The default is 10,000.
+	// clients together twice as many. If a client may create no more sensors, all its new client ids share one extra sensor, called its
+	// overflow sensor. The default is 10,000.
 	MaxSensors int
 	// IdleAfter is how long the sensor of an idle client is kept. The default is one hour.
 	IdleAfter time.Duration
@@ -44,7 +45,7 @@ type Manager struct {
 type sensorKey struct {
 	kind   Kind
 	entity metadata.QuotaEntity
-	others limit.Client // set only for an overflow sensor: the client whose further ids share it
+	others limit.Client // set only for an overflow sensor (see Options.MaxSensors): the client that it belongs to
 }
 
 // sensor measures one kind of use, for all clients that share the quota.
@@ -86,8 +87,8 @@ func (m *Manager) Limits() *Limits { return m.limits.Load() }
 // appended.
 const maxClientIDBytes = 256
 
-// sensorOf returns the sensor for the key, and creates it if there is none. A new sensor counts against the share of the client by. If
-// that client may create no more sensors, the result is an overflow sensor.
+// sensorOf returns the sensor for the key, and creates it if there is none. The limit.Client argument is the client that asks, and a new
+// sensor counts against its Options.MaxSensors. If that client may create no more sensors, the result is an overflow sensor.
 func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *sensor {
 	if id := &key.entity.ClientID.Name; len(*id) > maxClientIDBytes {
 		*id = fmt.Sprintf("%s...%x", (*id)[:maxClientIDBytes], sha256.Sum256([]byte(*id)))
@@ -189,7 +190,7 @@ func (s *sensor) recordThrottle(ms int64) time.Duration {
 // Usage is what one sensor has measured.
 type Usage struct {
 	Kind      Kind
-	Entity    metadata.QuotaEntity // for an overflow sensor, it has at most the user; see Options.MaxSensors
+	Entity    metadata.QuotaEntity // for an overflow sensor (see Options.MaxSensors), it is empty or names only the user
 	Bound     float64
 	Rate      float64       // usage per second; for ControllerMutation, the tokens left
 	Throttled int64         // how often a client was throttled

@@ -71,9 +71,9 @@ func (w *rateWindow) throttleMs(nowMs int64, bound float64) int64 {
 	return clampMs((rate - bound) / bound * float64(over))
 }
 
-// tokenBucket measures controller mutations, as in Apache Kafka (KIP-599). Tokens are added at the rate of the quota, up to the amount
-// for all samples together, and a client may spend them all at once. It may also spend more tokens than there are. The balance is then
-// negative, and the client is in debt.
+// tokenBucket measures controller mutations, as in Apache Kafka (KIP-599). Tokens are added at the rate of the quota. The bucket holds at
+// most the tokens of Options.ControllerWindows windows, and a client may spend them all at once. The client may even spend more tokens than
+// there are. The balance is then negative, and the client is in debt.
 type tokenBucket struct {
 	tokens float64
 	lastMs int64
