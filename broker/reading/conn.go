@@ -15,8 +15,8 @@ import (
 const (
 	// maxNameBytes is the length to which a client id or a principal is truncated.
 	maxNameBytes = 200
-	// maxOffsetFetches is how many OffsetFetch requests a consumer may need to start. A connection that sends more probably belongs to a
-	// monitoring tool.
+	// maxOffsetFetches is how many OffsetFetch requests a consumer may send while it starts up. A connection that sends more probably
+	// belongs to a monitoring tool.
 	maxOffsetFetches = 4
 )
 
@@ -64,7 +64,7 @@ type Conn struct {
 	mu         sync.Mutex
 	cursors    map[protocol.TopicPartition]*cursor // nil unless the connection is in a Table
 	fetchedMs  int64                               // when the last fetch was received, in Unix milliseconds
-	completeMs int64                               // the same, for the last fetch with Response.IsComplete
+	completeMs int64                               // like fetchedMs, for the last fetch whose Response.IsComplete was true
 }
 
 // Identify sets c.Client, and returns c. Only the first call has an effect. c may be nil.
@@ -132,8 +132,8 @@ type cursor struct {
 	isRemoved  bool   // Table.Sweep has removed the cursor, but a Hint may still point to it
 	last       Result // the result of the last fetch
 	next       int64  // the offset of the next fetch, if the consumer continues without a seek
-	from       int64  // the connection has fetched all records from this offset to next
-	advancedMs int64  // when next last grew
+	from       int64  // the connection has fetched all records between the offsets from and next
+	advancedMs int64  // when the field next was last increased
 	passed     int64  // how many offsets the consumer has skipped between its fetches
 
 	startedMs     int64 // when the present run began; 0 before the first run
@@ -169,8 +169,11 @@ type Response struct {
 	table *Table
 	conn  *Conn
 	nowMs int64
-	// IsComplete is true for the connection's first response in each second. The caller must then note all partitions. In other responses
-	// it may save work, and skip a partition that is at its end if the next fetch will read that partition again.
+	// IsComplete tells the caller that it must call [Response.Note] for every partition of this response. It is true once per second for
+	// each connection.
+	//
+	// If it is false, the caller may save work by skipping the partitions in which the consumer has reached the end. The caller must not
+	// skip a partition that the next fetch will not read again, as happens in a fetch session.
 	IsComplete bool
 }
 

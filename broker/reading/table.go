@@ -118,8 +118,9 @@ func (t *Table) sweepConn(c *Conn, nowMs int64, isHosted func(protocol.TopicPart
 	}
 }
 
-// Find returns what the client with the key o.Reader has fetched from the partition of o. start and end are the first readable offset of
-// the partition and the offset after its last readable record. o.Offset is the offset of the client's group.
+// Find returns what one client has fetched from one partition. The argument o names the partition, the client (o.Reader is its Client.Key),
+// and the offset of the client's group (o.Offset). start is the first readable offset of the partition, and end is the offset after its
+// last readable record.
 //
 // Consumers of several groups can have the same client id and host, and the table cannot tell them apart. Find then combines the progress
 // of all their connections. But it reports the run (see [cursor]) of only one connection, and prefers a run that began at o.Offset.
@@ -155,8 +156,8 @@ func (t *Table) Find(o adminapi.LogOffset, start, end int64, now time.Time) (fou
 			from = at.from
 		}
 	}
-	// No connection has reached the log start offset, for example because retention deletes records faster than the consumer reads them.
-	// If there is only one open connection, we still report where its fetches began.
+	// If from is still unset, all connections are behind the log start offset, for example because retention deletes records faster than
+	// the consumer reads them. If there is only one open connection, we still report where its fetches began.
 	if from < 0 && len(open) == 1 {
 		from = open[0].from
 	}
