@@ -6,12 +6,13 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 )
 
-// AccessView holds the inputs of an authorization that can change while the user and the action stay the same. A fetch session or share
-// session remembers that it has authorized its partitions, so that it need not do that for each request. It compares the view of each
-// request with the previous view, and must authorize again if they differ.
+// AccessView tells a fetch session or share session when it must authorize its partitions again. A session remembers its authorizations, so
+// that it need not repeat them for each request. But a decision can change even for the same user and partition, for example if an ACL is
+// deleted. An AccessView holds all such inputs of a decision. If the view of a request differs from the previous view, the session must
+// authorize again.
 type AccessView struct {
 	host              netip.Addr // an ACL can apply to one host only
-	isToken           bool       // a login with a delegation token does not prove the cluster secret
+	isToken           bool       // a client with a delegation token never counts as a node; see decideByClusterSecret
 	groups            string     // the user's groups, which can differ between two logins
 	permissionChanges int64      // the value of Context.PermissionChanges
 }

@@ -15,7 +15,9 @@ import (
 
 // recordedAccesses remembers which reads and writes of one connection are already in the audit log.
 type recordedAccesses struct {
-	mu       sync.Mutex // held while an entry is written, so that no other request of the connection accesses the topic before that
+	// mu is also held while an audit entry is written. So other requests of the connection wait until the entry is in the audit log, and
+	// cannot read or write the audited topic earlier.
+	mu       sync.Mutex
 	recorded map[access]bool
 	pruneAt  int       // when recorded reaches this size, its keys for deleted topics and earlier logins are removed
 	failed   time.Time // when the write of an entry last failed
@@ -29,8 +31,8 @@ type access struct {
 	op        acl.Operation
 }
 
-// accessRetryPause is how long a connection's accesses fail at once after an audit entry could not be written. Otherwise a request would
-// wait for the broken audit log once for each of its partitions.
+// accessRetryPause is the pause after a failed write of an audit entry. During the pause, AuditAccess returns an error for each new access
+// of the connection, and does not try to write. Otherwise a request would wait for the broken audit log once for each of its partitions.
 const accessRetryPause = 250 * time.Millisecond
 
 var errAccessNotRecorded = protocol.Errorf(protocol.ErrKafkaStorageError, "The access to the topic cannot be written to the audit log.")

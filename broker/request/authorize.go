@@ -21,8 +21,8 @@ type Permission struct {
 	Resource  acl.ResourceType
 }
 
-// Permissions lists, by [network.Slot], every permission that the API's handler may check. A check for any other permission is denied, so an
-// incomplete entry in the table of APIs cannot go unnoticed.
+// Permissions lists for each API every permission that its handler may check. The index is [network.Slot]. A check for any other permission
+// is denied, so an incomplete entry in the table of APIs cannot go unnoticed.
 type Permissions [network.APISlots][]Permission
 
 // NodePrincipal is the principal of a node that has proved that it knows the cluster secret. A client can get the same principal only by
@@ -91,9 +91,9 @@ func (c *Context) IsBetweenNodes(s *network.Session, key int16) bool {
 	return c.Access.Authorize(s.Principal, s.Host, acl.ClusterAction, acl.Cluster()).Allowed
 }
 
-// decideByClusterSecret makes the decisions that depend on the cluster secret (barnabas.cluster.secret), if there is one. A node
-// that has proved that it knows the secret may do everything, as Apache Kafka's brokers may by being super users. All
-// other clients are denied ClusterAction, regardless of ACLs.
+// decideByClusterSecret makes the decisions that depend on the cluster secret (barnabas.cluster.secret), if there is one. A node that has
+// proved that it knows the secret may do everything, like a broker of Apache Kafka that is listed in super.users. All other clients are
+// denied ClusterAction, regardless of ACLs.
 func (c *Context) decideByClusterSecret(r *network.Request, op acl.Operation) (d acl.Decision, decided bool) {
 	if !c.UsesClusterSecret {
 		return d, false

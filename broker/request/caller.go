@@ -74,8 +74,8 @@ func (c *Caller) IsSuper() bool {
 	return reason == acl.SuperUser || reason == acl.NoAuthorizer
 }
 
-// MayAsSuper reports whether the caller may do something that is reserved for super users. A denial is logged and audited,
-// with the argument what as the resource name. In an ACL dry run the denial is recorded, but MayAsSuper returns true.
+// MayAsSuper reports whether the caller may do something that is reserved for super users. A denial is logged and audited, and the last
+// argument appears there as the name of the resource. In an ACL dry run the denial is recorded, but MayAsSuper returns true.
 func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 	if c.IsSuper() {
 		return true

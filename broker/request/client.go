@@ -48,8 +48,10 @@ type Client struct {
 // Reset says whether an OffsetCommit request resets the offsets of a group, as an admin tool does. A reset is audited, and the ordinary
 // commit of a consumer is not. Both use the same request, so package group decides by the effect; see its CheckReset.
 type Reset struct {
-	IsCertain bool  // the request is audited as a reset
-	Omitted   int64 // set with IsCertain: how many earlier commits got no audit entry because of the rate limit
+	IsCertain bool // the request is audited as a reset
+	// Omitted is valid if IsCertain is true. Package group limits the rate of audit entries for resets. Omitted is how many earlier commits
+	// might have been resets, but got no entry because of that limit.
+	Omitted int64
 	// Late is set instead of IsCertain while the decision is still being made in the background. If the commit turns out to be a reset,
 	// the channel receives the value for Omitted. Otherwise it is closed.
 	Late <-chan int64

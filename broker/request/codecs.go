@@ -22,8 +22,8 @@ func Codecs(r *network.Request, l *log.Log) protocol.CodecUser {
 
 type codecWaiter network.Request
 
-// WaitUntil implements [limit.Waiter]. The wait needs no deadline, because running work in the pool waits for nothing, and so always
-// ends.
+// WaitUntil implements [limit.Waiter]. The wait needs no deadline. The memory is held only by compressions and decompressions that are
+// running, and they never block.
 func (w *codecWaiter) WaitUntil(granted <-chan struct{}) {
 	(*network.Request)(w).Wait(network.ForService, network.OwnDeadline, func(context.Context) { <-granted })
 }

@@ -8,9 +8,11 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// WaitForProof blocks a request until each leadership in c is either confirmed or known to have a successor. It gives up after timeout or
-// [replication.MaxProofWait], whichever is shorter. The caller must check its partitions against the returned confirmation, which may be
-// a later attempt than c; see [replication.Confirmation.Settle].
+// WaitForProof blocks a request until it is known, for each partition of c, whether this broker still leads it or another broker has taken
+// over. It gives up after timeout or [replication.MaxProofWait], whichever is shorter.
+//
+// If the attempt c is not conclusive, further attempts are made; see [replication.Confirmation.Settle]. WaitForProof returns the last
+// attempt, and the caller must use that result instead of c.
 func WaitForProof(r *network.Request, c *replication.Confirmation, timeout time.Duration) *replication.Confirmation {
 	if !c.IsSettled() {
 		deadline := time.Now().Add(min(timeout, replication.MaxProofWait))

@@ -24,8 +24,8 @@ func ConsumerFetchBytes(r *network.Request, minBytes, maxBytes int32) (least, mo
 }
 
 // AddReadableBytes adds the bytes that a fetch could read from one log, but at most maxBytes, to sum. A waiting fetch calls it for each
-// partition, to find out whether it has enough data. If waiting longer would not enlarge the response, the result is [log.EnoughBytes],
-// and further calls keep that value.
+// partition, to find out whether it has enough data. If the log reports that waiting longer would not enlarge the response, the result is
+// the special value [log.EnoughBytes]. A sum with that value stays unchanged.
 func AddReadableBytes(sum int64, l *log.Log, offset int64, upTo log.UpTo, maxBytes int64) int64 {
 	if sum == log.EnoughBytes {
 		return sum

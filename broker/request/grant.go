@@ -73,8 +73,8 @@ func (d *Denial) Grants() []Grant {
 
 // whyNoCommand returns the advice for a denial for which no command can safely be suggested. It returns "" if a command can be.
 func (d *Denial) whyNoCommand() string {
-	// A name is plain if it can safely appear in a command. The command line trims spaces from names, so the ACL would get another name.
-	// A backtick would end the quoted command in the text of the advice.
+	// A name is plain if it can safely appear in a command. It must not begin or end with a space, because the command line would trim the
+	// space and create an ACL for another name. It must not contain a backtick, because the advice quotes the command in backticks.
 	isPlain := func(name string) bool {
 		return name != "" && name != acl.Wildcard && name == strings.TrimSpace(name) && !strings.Contains(name, "`")
 	}
@@ -108,8 +108,8 @@ func (d *Denial) Advice() string {
 	return strings.Join(all, ", or ")
 }
 
-// explain records the denial as the reason for the authorization error of its resource type. It is used if the response has that error
-// code.
+// explain passes the denial to [network.Request.Explain], as the reason for an error code such as TOPIC_AUTHORIZATION_FAILED. The code
+// depends on the type of the resource. The reason is reported only if the response really contains that code.
 func (d *Denial) explain(r *network.Request) {
 	name := d.Resource.Name
 	switch d.Resource.Type {
@@ -124,9 +124,9 @@ func (d *Denial) explain(r *network.Request) {
 	}
 }
 
-// isOfProducer guesses whether a Metadata request comes from a producer. If the client's other requests show that it only produces or
-// only consumes, that decides. Otherwise the guess relies on the defaults of client libraries: Java's consumers have "consumer" in their
-// client id, and librdkafka's consumers do not allow the automatic creation of topics.
+// isOfProducer guesses whether a Metadata request comes from a producer. If the client's other requests show that it only produces or only
+// consumes, the guess follows them. Otherwise the guess relies on the defaults of client libraries: Java's consumers have "consumer" in
+// their client id, and librdkafka's consumers do not allow the automatic creation of topics.
 func isOfProducer(r *network.Request) bool {
 	req, isMetadata := r.Msg.(*kmsg.MetadataRequest)
 	if !isMetadata || ClientOf(r).Activity.HasOnlyRole(acl.Read) {

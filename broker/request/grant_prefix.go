@@ -67,8 +67,8 @@ type Existing struct {
 }
 
 // PrefixAdvice returns advice for an application that generates the names of its resources, and so needs a prefixed ACL. It returns "" if
-// the denied name does not look generated. earlier is another name that was denied to the same principal, or "". The function existing
-// returns the resources whose names begin with the name of its argument.
+// the denied name does not look generated. The argument earlier is another name that was denied to the same principal, or "". The callback,
+// existing, looks up the resources in the cluster whose names begin with a given prefix.
 //
 // A client could choose a name so that the suggested prefix covers the resources of other applications. So only two kinds of prefix are
 // suggested:
@@ -116,8 +116,10 @@ func (d *Denial) adviseOnTransactionalIDs(earlier string, acls *acl.StandardAuth
 }
 
 // transactionalPrefix returns the prefix that id probably shares with the application's other transactional ids, or "". For example, it
-// returns "orders-" for "orders-17". If earlier is not empty and lacks that prefix, the result is the common beginning of both ids, up to
-// its last separator.
+// returns "orders-" for "orders-17".
+//
+// The argument earlier is another denied id, or "". If that id does not share the prefix, the result is the common beginning of both ids,
+// cut after a separator. For example, "app-a-1" and "app-b-2" give "app-".
 func transactionalPrefix(id, earlier string) (prefix string) {
 	if at := generatedEnd.FindStringIndex(id); at != nil {
 		prefix = id[:at[0]+1]
@@ -182,8 +184,8 @@ func (d *Denial) adviseOnSingleStreamsTopic(clientID string, acls *acl.StandardA
 // grantedGroup returns a consumer group that the principal may read, and with which the name of the denied topic begins. For example, it
 // can return "app" for "app-store-changelog". It returns "" if there is no such group.
 //
-// The ACL that allows the read must name the principal, and must not be for the resource name *. If several groups qualify, the result is
-// the longest that has a literal ACL, or else the shortest that a prefixed ACL covers.
+// The ACL that allows the read must name the principal, and must not be for the resource name *. If several groups qualify, the longest
+// group name with a literal ACL wins. If all of them have only prefixed ACLs, the shortest name wins.
 func (d *Denial) grantedGroup(acls *acl.StandardAuthorizer) (group string) {
 	name := d.Resource.Name
 	for end := 1; end < len(name); end++ {
@@ -208,7 +210,8 @@ func (d *Denial) foreignACLs(acls *acl.StandardAuthorizer, prefix string) (forei
 	own := d.Principal.String()
 	for b := range acls.Snapshot().Bindings() {
 		isForAll := b.PatternType == acl.Literal && b.ResourceName == acl.Wildcard
-		// An ACL that only describes all resources, as monitoring tools need it, does not show that its principal owns any name.
+		// A monitoring tool typically has Describe or DescribeConfigs on all resources. Such an ACL does not show that its principal owns
+		// any name.
 		isOfMonitor := isForAll && (b.Operation == acl.Describe || b.Operation == acl.DescribeConfigs)
 		isOfGroup := d.Resource.Type == acl.TopicResource && b.ResourceType == acl.GroupResource && !isForAll
 		counts := isOfGroup || (b.ResourceType == d.Resource.Type && !isOfMonitor)
@@ -240,9 +243,9 @@ func overlaps(b *acl.Binding, prefix string) bool {
 	return strings.HasPrefix(b.ResourceName, prefix) || b.ResourceName == acl.Wildcard
 }
 
-// countOwn returns how many of the found resources begin with the prefix, and whether all of them belong to the application. Kafka
-// records no owner for a resource. So a resource counts as the application's if the principal may write to it and, for a topic, if it is
-// an internal topic of Kafka Streams. areOwn is false if found is incomplete.
+// countOwn returns how many of the found resources begin with the prefix, and whether all of them belong to the application. Kafka records
+// no owner for a resource. So a resource counts as the application's if the principal may write to it. A topic must also be an internal
+// topic of Kafka Streams. areOwn is false if found is incomplete.
 func (d *Denial) countOwn(acls *acl.StandardAuthorizer, found Existing, prefix string) (count int, areOwn bool) {
 	for _, name := range found.Names {
 		if !strings.HasPrefix(name, prefix) {
