@@ -49,8 +49,8 @@ func (c *Connection) detach(p *produce, checked checkedRequest) bool {
 	if earlier == nil && !awaitsCoordinator {
 		return false
 	}
-	// Two effects of a request must happen before the next request starts, so such a request cannot be detached. With acks=0, an error
-	// closes the connection. And with any acks, an exceeded quota mutes the connection.
+	// If a request with acks=0 fails, it closes the connection. If a request exceeds a quota, it mutes the connection. Both must happen
+	// before the next request starts, so these requests are not detached.
 	if p.req.Acks == 0 || request.ThrottleMs(p.r) > 0 {
 		return false
 	}
