@@ -49,7 +49,8 @@ func (c *Connection) detach(p *produce, checked checkedRequest) bool {
 	if earlier == nil && !awaitsCoordinator {
 		return false
 	}
-	// With acks=0 an error closes the connection, and an exceeded quota pauses it. Both must happen before the next request starts.
+	// If a request with acks=0 fails, it closes the connection. If a request exceeds a quota, it mutes the connection. Both must happen
+	// before the next request starts, so these requests are not detached.
 	if p.req.Acks == 0 || request.ThrottleMs(p.r) > 0 {
 		return false
 	}
