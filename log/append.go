@@ -44,8 +44,8 @@ func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config,
 	return nil
 }
 
-// Codecs returns the [protocol.CodecUser] through which a request of the named principal must decompress or compress batches. It limits
-// the memory for that work, with one pool for all logs of the node. principal is empty if the node works for itself.
+// Codecs returns the [protocol.CodecUser] that a request must use to decompress or compress batches. It limits the memory for that work,
+// with one pool for all logs of the node. principal is the name of the request's principal, or empty for the node's own work.
 func (l *Log) Codecs(principal string) protocol.CodecUser {
 	return protocol.CodecUser{Pool: l.manager.codecs, Principal: principal}
 }
@@ -197,10 +197,10 @@ func (l *Log) AppendAsFollower(records []byte, leaderEpoch int32) (AppendInfo, e
 // AppendFetched is like [Log.AppendAsFollower], for batches that were fetched from a source log starting at this log's end offset.
 // sourceStart is the log start offset of the source.
 //
-// It also handles a first batch that begins before this log's end offset. That can happen after DeleteRecords has moved the source's
-// start offset into the middle of a batch. The batch's leader epoch then appears to begin at the start offset, so a follower truncates to
-// the middle of the batch. But a fetch always returns whole batches. So AppendFetched truncates this log to the beginning of the batch,
-// and appends the whole batch.
+// In addition, it accepts a first batch that begins before this log's end offset. That can happen if DeleteRecords has moved the source's
+// start offset into the middle of a batch. For example, a batch has the offsets 10 to 19, and the source now starts at 15. The source then
+// reports that the batch's leader epoch begins at 15, so a follower may truncate its log to 15, and fetch from there. But a fetch always
+// returns whole batches. So AppendFetched truncates this log to 10, and appends the whole batch.
 func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32) (AppendInfo, error) {
 	info, err := l.AppendAsFollower(records, leaderEpoch)
 	var early *OutOfOrderOffsetsError
@@ -324,8 +324,8 @@ func (l *Log) appendAsFollowerLocked(set replicatedBatchesSummary, records []byt
 	// The batches may include markers, which end transactions. So a verification that began before this append is no longer valid.
 	l.voidAllVerificationsLocked()
 	err = l.commitProducerStateLocked(producers, set.lastOffset+1)
-	// A mirror or a future log copies batches that another log accepted earlier, perhaps long ago. So their producers may no longer be
-	// active; see producer_history.go.
+	// The log of a mirror copies its batches from another cluster, and a future log copies them from another data directory. Such batches
+	// may have been written long ago, so the log may forget their expired producers; see producer_history.go.
 	if cfg.Mirror || l.IsFuture() {
 		l.noteCopiedLocked(set.lastOffset + 1)
 	}

@@ -144,7 +144,7 @@ type groupWriter struct {
 	nowMs    int64
 	count    int // appends in the group; the slice is not kept here, so that it can stay on the stack
 	at       int // index in the group of the current append
-	from     int // index in the group; the results of all appends before it are final
+	from     int // index of the first append that fails if the pending write fails
 	segment  *segment
 	bytes    []byte  // the gathered batches: the caller's slice for a single batch, or scratch for several
 	end      int64   // log end offset after the gathered batches

@@ -22,12 +22,12 @@ const (
 // Only the leader records its appends, because a follower may copy a record long after it has arrived. The times are only in
 // memory, so they are lost at a restart, and the next leader does not know them. A log without late records has no arrivals.
 type arrivals struct {
-	mu      sync.Mutex    // a leaf
+	mu      sync.Mutex    // no other lock is taken while it is held
 	marks   []arrivalMark // by rising offset
 	expired ExpiredRun
 }
 
-// arrivalMark says that the records from offset on count as appended at timeMs or later.
+// arrivalMark says that the record at offset was appended at timeMs. The records after it, up to the next mark, get the same time.
 type arrivalMark struct{ offset, timeMs int64 }
 
 // ExpiredRun is a range of offsets whose records were all older than retention.ms when they were appended.
@@ -68,9 +68,9 @@ func (a *arrivals) addMarkLocked(m arrivalMark) {
 		return
 	}
 	if len(a.marks) == maxArrivalMarks {
-		// There is no room, so merge two neighbouring marks. The merged mark takes the later time, so that a record never seems
-		// older than it is. Choose the pair whose error is smallest relative to its age. Recent marks then stay close together,
-		// and a lag of seconds is not mistaken for a lag of hours, or the reverse.
+		// There is no room, so merge two neighbouring marks. The merged mark takes the later time, so that a record never seems older than
+		// it is. A merge makes the times less exact, which matters less for old records: an error of a minute is large for a lag of
+		// seconds, but not for a lag of hours. So choose the pair for which the error is smallest relative to the pair's age.
 		best, bestError := 1, 0.0
 		for i := 1; i+1 < len(a.marks); i++ {
 			next := a.marks[i+1].timeMs
@@ -94,8 +94,9 @@ func (a *arrivals) countBelowLocked(offset int64) int {
 	return n
 }
 
-// ArrivalMs returns when the record at offset was appended, if the record was late. If it was not, the result is the time of an
-// earlier append. So the caller must use the later of the result and the record's timestamp. The result is 0 if no time is known.
+// ArrivalMs returns about when the record at offset was appended, or 0 if no time is known. The log records that time only for late records
+// (see lateAfterMs). For any other record, the result is the time of an earlier append, and the record's own timestamp is more exact. So
+// the caller must use the result or the record's timestamp, whichever is later.
 func (l *Log) ArrivalMs(offset int64) int64 {
 	a := l.arrivals.Load()
 	if a == nil {

@@ -48,9 +48,11 @@ type Config struct {
 	BackupDisabled     bool          // barnabas.remote.backup is false: a compacted topic is not backed up to the object store
 	LocalRetentionAge  time.Duration // local.retention.ms, or retention.ms if that is -2 or RemoteCopyDisabled is set; -1 is no limit
 	LocalRetentionSize int64         // local.retention.bytes, or retention.bytes in the same cases; -1 is no limit
-	// These two settings delay uploads to the object store. Records may be uploaded once they are older than RemoteCopyLag, or
-	// once RemoteCopyLagSize bytes follow them in the log. Either is enough, so 0 in one field means no delay. If a setting is
-	// -1, its field holds the local retention instead. A field that is -1 (unlimited local retention) never triggers an upload.
+	// These two settings delay uploads to the object store. Records may be uploaded once they are older than RemoteCopyLag, or once
+	// RemoteCopyLagSize bytes follow them in the log. One of the two conditions is enough, so 0 in either field means no delay.
+	//
+	// The value -1 of a setting means "the same as the local retention", and the field then holds LocalRetentionAge or LocalRetentionSize.
+	// So a field is -1 only if that retention is unlimited, and its condition is then never met.
 	RemoteCopyLag     time.Duration // remote.copy.lag.ms
 	RemoteCopyLagSize int64         // remote.copy.lag.bytes
 

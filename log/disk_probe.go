@@ -22,11 +22,14 @@ const (
 	// probeInterval is about how long a probe waits after the end of the previous one.
 	probeInterval = time.Second
 
-	// If a disk hangs, an append blocks in a system call or on the log's mutex, and neither wait can be interrupted. So only a
-	// few appends may get that far. At most maxBlockedPerLog appends wait on the mutex of one log; further ones wait in a way
-	// that can be given up. While the probe of a directory is overdue, at most maxBlockedPerDir new appends run in it. If the
-	// disk is only busy, appends still go into the page cache at once, so these limits reject nothing.
+	// If a disk hangs, an append blocks in a system call or on the log's mutex, and neither wait can be interrupted. These two limits keep
+	// the number of such appends small. They reject nothing if the disk is only busy, because appends then still go into the page cache at
+	// once.
+	//
+	// maxBlockedPerLog is how many appends may wait on the mutex of one log. Further appends wait in awaitTurnToBlock, which can give up.
 	maxBlockedPerLog = 4
+	// maxBlockedPerDir is how many new appends may run in a data directory while its probe is overdue, that is, has been running for longer
+	// than ManagerOptions.Overdue.
 	maxBlockedPerDir = 16
 	// overdueCheckInterval is how often an append that waits in awaitTurnToBlock checks whether the disk hangs.
 	overdueCheckInterval = 250 * time.Millisecond
@@ -54,8 +57,8 @@ type DiskProgress struct {
 	// Stall is the age of the oldest probe that has not ended, and StalledDir is its directory.
 	Stall      time.Duration
 	StalledDir string
-	// Delay is the percentage of ManagerOptions.DelayWindow that slow probes have taken in SlowDir, the directory for which this
-	// percentage is highest.
+	// Delay is the percentage of the last ManagerOptions.DelayWindow that was spent in slow probes. It is measured for each directory.
+	// Delay is the highest result, and SlowDir is its directory.
 	Delay   int32
 	SlowDir string
 }
@@ -127,9 +130,11 @@ func (d *dataDir) runProbe(ctx context.Context) {
 	}
 }
 
-// probeSpace makes a trial write if appends are being rejected because a write has failed for lack of space. If the trial
-// succeeds, appends can be accepted again. The number of free bytes cannot show that, because writes can fail in spite of it, for
-// example under a quota. An append could show it, but the next append to this disk may not come for a long time.
+// probeSpace finds out whether a full disk has space again. It acts only while appends are being rejected because a write has failed for
+// lack of space. It then makes a trial write, and if that succeeds, appends can be accepted again.
+//
+// It is not enough to check the number of free bytes, because writes can fail although bytes are free, for example under a quota. Nor can
+// we rely on the next append as the trial, because it may not come for a long time.
 func (d *dataDir) probeSpace(file vfs.File) {
 	const stampBytes, trialBytes = 8, 64 << 10
 	if full := d.space.fullErr.Load(); full == nil || full.Err == nil {

@@ -170,8 +170,9 @@ func (d *dataDir) totalAndFreeBytes() (total, usable int64) {
 	return -1, -1
 }
 
-// RunSpaceCheck checks the free bytes and inodes of the data directories. Before that, it calls [Manager.EvictKept] if logs of
-// deleted topics are being kept. The background loop calls it every second.
+// RunSpaceCheck checks the free bytes and inodes of the data directories. The logs of deleted topics may still be on the disks, so that the
+// topics can be undeleted. If so, it first calls [Manager.EvictKept], which deletes such logs if space is short. The background loop calls
+// it every second.
 func (m *Manager) RunSpaceCheck() {
 	if m.hasKeptLogs() {
 		m.EvictKept()

@@ -29,11 +29,12 @@
 // a roll, producer snapshots, leader epochs, and the rise of the recovery point and the high watermark. After a crash, recovery
 // rebuilds all of these from the batches.
 //
-// Every other operation returns only when all that it has changed or relies on is on the disk: a start, a creation, a flush, a
-// truncation, a new log start offset, retention, compaction, a move, a deletion and a shutdown. So no operation has to find out
-// what an earlier operation has left unsynced. Two things are never synced. Progress notes record how far each log has been
-// written into the page cache, and are of no use after a reboot (progress.go). And the removal of a file is not synced if its
-// name already marks it as deleted.
+// Every other operation returns only when all that it has changed or relies on is on the disk: a start, a creation, a flush, a truncation,
+// a new log start offset, retention, compaction, a move, a deletion and a shutdown. So no operation has to find out what an earlier
+// operation has left unsynced.
+//
+// There are two exceptions. The first is the file that records how far each log has been written into the page cache (progress.go). It is
+// never synced, because it is of no use after a reboot. The second is the removal of a file whose name already marks it as deleted.
 //
 // The package assumes that creations, renames and removals within one directory reach the disk in the order in which they were
 // made.

@@ -27,8 +27,8 @@ func isMarker(batch []byte) bool {
 	return err == nil && h.IsControl()
 }
 
-// appendOpened checks one stored batch, decrypts it if it is sealed, and appends it to dst. It may overwrite the bytes of stored.
-// These bytes may lie in the free capacity of dst, so that a caller can decrypt in place.
+// appendOpened checks one stored batch, decrypts it if it is sealed, and appends it to dst. It may overwrite the bytes of stored. To
+// decrypt in place, the caller may pass a slice stored that lies in the unused capacity of dst.
 func (c *Config) appendOpened(dst, stored []byte, partition int32) ([]byte, error) {
 	offset, _, _, err := protocol.PeekBatch(stored)
 	if err == nil {
@@ -118,10 +118,9 @@ func (r *Region) AppendOpened(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// checkGapIsAuthentic is called if no batch of an encrypted segment contains the offset that a read asks for. Compaction leaves
-// such gaps. But a gap also appears if the offset or length in a batch header was altered on the disk, and consumers would then
-// skip records without an error. So checkGapIsAuthentic authenticates the batch before the gap, which the scanner has skipped
-// last.
+// checkGapIsAuthentic is called if a read of an encrypted segment asks for an offset that no batch contains. Compaction leaves such gaps.
+// But a gap also appears if the offset or length in a batch header was altered on the disk, and consumers would then skip records without
+// an error. To detect that, checkGapIsAuthentic decrypts the batch before the gap, which fails if its header was altered.
 func (o *openSegment) checkGapIsAuthentic(scan *batchScanner) error {
 	passed := Region{file: o.file, pos: scan.passedPos, size: scan.passedSize, encrypted: o}
 	_, err := passed.AppendOpened(nil)

@@ -57,9 +57,9 @@ type StorageError struct {
 	Dir string // the data directory
 	Op  string // what was being done, e.g. "append to my-topic-0"
 	Err error
-	// Temporary says that disk space, memory or descriptors were lacking while one log was created or changed. Once the
-	// shortage is over, an interrupted change is finished and the log returns to service, and a failed creation can be
-	// retried.
+	// Temporary says that the cause is a shortage of disk space, memory or file descriptors. If the shortage has interrupted a change to a
+	// log, the change is finished once the shortage is over, and the log returns to service. If it has prevented the creation of a log, the
+	// caller can try again.
 	Temporary bool
 }
 

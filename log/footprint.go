@@ -23,8 +23,8 @@ func (l *Log) Footprint() (total int64) {
 	return total
 }
 
-// sideFileBytes returns the size of the indexes and the producer snapshot of a segment with size bytes of batches. It
-// looks at the files again when the segment has shrunk, or grown by a sixteenth.
+// sideFileBytes returns the size of the indexes and the producer snapshot of a segment with size bytes of batches. The result is cached
+// until the segment shrinks, or grows by more than a sixteenth.
 func (l *Log) sideFileBytes(s *segment, size int64) (total int64) {
 	if at := s.sideBytesAt.Load(); size >= at && size-at <= at/16 {
 		return s.sideBytes.Load()

@@ -10,14 +10,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// CreateFuture creates a future log, that is, a log that will replace the current one, in another data directory (a path
-// or a directory id). The new log is empty and begins at the start offset of the current one; the caller fills it with
-// [Log.AppendAsFollower]. If the partition has a future log already, even one from before a restart, that log is reused,
-// provided that it is in the requested directory and is a copy of the current log.
+// CreateFuture begins to move a partition to the data directory dir, which is a path or a directory id. It creates a future log there: a
+// copy that will replace the current log once it has caught up. The new log is empty and begins at the start offset of the current log; the
+// caller fills it with [Log.AppendAsFollower]. The partition may have a future log already, even from before a restart. That log is reused
+// if it is in dir and is a copy of the current log.
 //
-// A partition is not compacted while it has a future log. Otherwise the future log could keep records that compaction has
-// removed from the current one, while the cleaner's checkpoint says that they are gone: their tombstones would expire, and
-// deleted keys would come back.
+// A partition is not compacted while it has a future log. Otherwise compaction could remove a record from the current log after the record
+// was copied. The future log would keep that record, but would take over the cleaner's checkpoint, which says that this part is already
+// compacted. The record's tombstone would then expire, and the deleted key would come back.
 func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
@@ -60,8 +60,10 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	return future, nil
 }
 
-// RestartCopyOf empties the future log l, so that the copy of the log current begins again at the offset start. In a tiered topic, the
-// records below start remain in the object store, and are not copied. So l then takes the producer state for those records from current.
+// RestartCopyOf empties the future log l, so that copying begins again at the offset start. current is the log that is being copied.
+//
+// In a tiered topic, the records below start are in the object store, and are not copied. So l cannot learn their producers from the
+// batches, and gets that producer state from current instead.
 func (l *Log) RestartCopyOf(current *Log, start int64) error {
 	if !current.Config().RemoteStorage {
 		return l.TruncateFullyAndStartAt(start, l.LeaderEpoch())
@@ -73,7 +75,7 @@ func (l *Log) RestartCopyOf(current *Log, start int64) error {
 	return l.StartWithProducers(start, snapshot, l.LeaderEpoch())
 }
 
-// canResumeCopy reports whether the existing future log l can be reused for moving the log current to the data directory d.
+// canResumeCopy reports whether the existing future log l can be reused to move the current log to the data directory d.
 func (l *Log) canResumeCopy(current *Log, d *dataDir) bool {
 	return l.Err() == nil && l.location.Load().dir == d && l.TopicID() == current.TopicID() && l.LogEndOffset() <= current.LogEndOffset()
 }
@@ -101,8 +103,8 @@ func (l *Log) divergesAt(current *Log) int64 {
 //
 //   - The current log was truncated, and there are no leader epochs that show where the logs diverge.
 //   - A truncation has lowered the start of the current log. The future log cannot grow at its front.
-//   - The logs agree in no record above the start of the current log. The earlier ones cannot be compared, and a truncated
-//     transaction among them would stay open.
+//   - The logs diverge at or before the start of the current log. The records of l below that start can no longer be compared. If
+//     l kept them, they could include a transaction that the current log has truncated, which would then stay open forever.
 func (l *Log) TruncateDiverging(current *Log) (err error) {
 	truncations := current.Truncations()
 	unknown := truncations != l.comparedAt.Load() && l.LatestEpoch() < 0
@@ -132,9 +134,11 @@ func (l *Log) dropReplicatedTxns(highWatermark int64) {
 	}
 }
 
-// Truncations returns a counter that changes with each truncation. It waits for a truncation in progress. If the counter
-// is the same before [Log.TruncateDiverging] and after a read of this log, the batches that were read can safely be
-// appended to the future log.
+// Truncations returns a counter that changes with each truncation. It waits for a truncation in progress.
+//
+// A move between data directories uses it to detect a concurrent truncation. The move gets the counter, calls [Log.TruncateDiverging],
+// reads batches from this log, and gets the counter again. If the counter is unchanged, the batches can safely be appended to the future
+// log.
 func (l *Log) Truncations() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -145,14 +149,16 @@ func (l *Log) Truncations() uint32 {
 // have let the future log catch up, and must prevent appends until SwapFuture returns. The caller should flush the future log before it
 // stops appends, so that little is left to sync here.
 //
-// The callback taken receives the new log after it has become current and before the old one is closed, so that readers always find one of
-// the two open. If SwapFuture returns both a log and an error, the swap succeeded but the old log could not be removed.
+// SwapFuture calls the function taken with the new log, before it closes the old log. So the caller can switch its readers to the new log,
+// and they always find an open log. If SwapFuture returns both a log and an error, the swap succeeded but the old log could not be removed.
 //
 // The order is such that a crash always leaves a complete log under the partition's name:
 //
-//  1. The future log gets the offsets and the leader epoch of the current one. It is flushed, whatever the durable offset of
-//     the current log is: the system has written most of that log long ago. Its checkpoints are written.
-//  2. The future log is durably renamed. A start now finds two equal logs and keeps one, see duplicateLogs.
+//  1. The future log gets the offsets and the leader epoch of the current one. Then the whole future log is flushed, and its
+//     checkpoints are written. The flush is needed even if the current log was never synced: the operating system has written
+//     most of the current log to its disk long ago, so the move would otherwise make those records less safe.
+//  2. The future log is durably renamed. After a crash at this point, the broker finds two equal logs, and keeps one; see
+//     duplicateLogs.
 //  3. The old log is durably renamed for deletion, before an append or a truncation can make the two logs differ.
 func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log, error) {
 	m.changing.Lock()

@@ -52,8 +52,8 @@ type AppendOptions struct {
 
 	// Verification is required for a client's transactional batch. It is nil for all other appends.
 	Verification *Verification
-	// TransactionVersion is the version of the transaction that a marker ends. From version 2 on, the marker has a
-	// higher epoch than the transaction's batches.
+	// TransactionVersion is used only for the append of a commit or abort marker. It is the version of the transaction protocol (KIP-890).
+	// From version 2 on, the marker has a higher producer epoch than the transaction's batches.
 	TransactionVersion int16
 
 	// Mirrored is the part of the log that a mirror has copied from another cluster. Special checks apply to a producer whose last
@@ -70,7 +70,7 @@ type AppendInfo struct {
 	MaxTimestamp   int64
 	RecordCount    int
 	Size           int  // bytes written
-	Overhead       int  // what the append adds to [Log.Footprint] besides Size; set only on the leader, for a segment's first batch
+	Overhead       int  // bytes that a new segment adds to [Log.Footprint] besides Size; 0 on a follower, and for later batches
 	Duplicate      bool // nothing was written, because the log already has the batch
 	LeaderEpoch    int32
 	MustSync       bool // acknowledge only after WaitDurable(LastOffset+1), because of flush.messages
@@ -146,13 +146,13 @@ type Log struct {
 	leaderEpoch       atomic.Int32 // epoch of the current role (leader or follower), see role.go
 	leading           atomic.Bool  // this replica is the leader, and accepts appends from clients
 	leadingMirror     atomic.Bool  // this replica leads a mirrored partition; its log appends as a follower of the source cluster
-	firstUnstable     atomic.Int64 // first offset of the oldest open transaction, or -1
+	firstUnstable     atomic.Int64 // first offset of the oldest transaction without a marker below the high watermark, or -1
 	recoveryPoint     atomic.Int64 // all batches below are synced, and so are their index entries
 	syncedOffset      atomic.Int64 // all batches below are synced in the log's own files; not below the recovery point
-	durableOffset     atomic.Int64 // all batches below are synced, in the log's own files or in the journal; not below syncedOffset
+	durableOffset     atomic.Int64 // like syncedOffset, but also counts batches that are synced only in the directory's [journal]
 	lastFlushMs       atomic.Int64
-	gapsBelow         atomic.Int64 // a gap between segments is no data loss if it is below this offset or the recovery point; see gaps.go
-	cleanBelow        atomic.Int64 // only the inherited part of CompactionBounds.CleanBelow
+	gapsBelow         atomic.Int64 // recovery does not take a gap between segments below this offset for lost data; see gaps.go
+	cleanBelow        atomic.Int64 // CompactionBounds.CleanBelow as taken over from the log that this one was copied from
 	removedBelow      atomic.Int64 // see CompactionBounds
 
 	mu        sync.Mutex             // serializes append, roll, truncation, retention; only truncation holds it during fsync
@@ -166,27 +166,29 @@ type Log struct {
 	waiters   *durableWaiters // callers that wait for durableOffset to rise; nil if there are none
 	successor *Log            // the log that replaces this one, see [Manager.SwapFuture]
 
-	// The segment and file position at which the batches above the durable offset begin. durableIn is nil if that is
-	// unknown, or if the journal must not be used.
+	// durableIn and durablePos are the segment and the file position at which the batches above durableOffset begin. To make these batches
+	// durable, the [journal] copies them from there. durableIn is nil if the position is unknown, or if the journal must not be used.
 	durableIn  *segment
 	durablePos int64
 
 	// comparedAt is used only by a future log (see [Log.IsFuture]). It is the value that the current log's truncations
 	// counter had when the two logs were last compared.
 	comparedAt atomic.Uint32
-	// copiesBegun counts the calls of [Log.BoundsForCopy]. It is changed under mu.
+	// copiesBegun counts how often a follower has begun to copy this log, so that compaction can notice a new copy; see
+	// [Log.BoundsForCopy]. It is changed under mu.
 	copiesBegun atomic.Uint32
 
 	overdueRollMs int64 // when RollIfOverdue last rolled
-	snapshotBytes int64 // bytes appended since the newest producer snapshot; noteForgottenLocked adds to it too
+	// snapshotBytes decides when the next producer snapshot is due. It counts the bytes appended since the newest snapshot. Forgetting
+	// producers raises it too, so that the snapshot comes sooner.
+	snapshotBytes int64
 	// missing is the number of offsets between the last batch and the log end offset. A truncation into the middle of a
 	// batch leaves such a gap. It is -1 if unknown.
 	missing int64
 
 	failure atomic.Pointer[StorageError] // why this log is offline, or nil; a failure of the whole data directory is not stored here
 	rest    func() error                 // remaining steps of a half-done operation, see unfinished.go; guarded by mu
-	// finishing is set while the function in the field rest runs. It allows that function to open segments although the log
-	// is offline.
+	// finishing is set while the remaining steps (the field rest) run. It allows these steps to open segments although the log is offline.
 	finishing      atomic.Bool
 	hasPendingTxns atomic.Bool // a transaction index lacks entries, see unfinished.go; changed under mu
 
@@ -207,9 +209,8 @@ func (l *Log) Partition() protocol.TopicPartition { return l.partition }
 // TopicID is the id in partition.metadata, or zero.
 func (l *Log) TopicID() protocol.UUID { return uuidOf(l.topicID[0].Load(), l.topicID[1].Load()) }
 
-// TopicIDUnreadable reports whether the log was found with a partition.metadata that cannot be read. A power cut
-// during a topic's creation leaves such a file. The records may then be this topic's or those of a deleted
-// topic of the same name.
+// TopicIDUnreadable reports whether the log's topic id is unknown because its partition.metadata could not be read at startup. A power cut
+// during a topic's creation leaves such a file. The records may then belong to the current topic, or to a deleted topic of the same name.
 func (l *Log) TopicIDUnreadable() bool { return l.topicIDUnreadable && l.TopicID().IsZero() }
 
 func (l *Log) storeTopicID(id protocol.UUID) {
@@ -474,7 +475,8 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 		c = l.epochsWithRemote()
 	}
 	if latest := c.LatestEpoch(); epoch > latest && epoch <= l.LeaderEpoch() && l.Config().Mirror {
-		// A mirror's leader does not record its own epoch. It responds as if that epoch began at the log end offset.
+		// The batches of a mirror keep the leader epochs of the source cluster, so the cache lacks the epoch of the mirror's own leader.
+		// Respond as if that epoch began at the log end offset.
 		if latest < 0 {
 			return epoch, l.logStartOffset.Load()
 		}
@@ -483,9 +485,9 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 	return c.EndOffsetFor(epoch, l.logEndOffset.Load())
 }
 
-// DivergingOffset returns the offset to which a follower must truncate its log. The follower has sent its last leader epoch, and the
-// leader has responded that, in the leader's log, epoch ends at endOffset. That response is the diverging epoch of a Fetch (KIP-595), or
-// comes from OffsetForLeaderEpoch (KIP-101, KIP-279).
+// DivergingOffset returns the offset to which a follower must truncate its log. The arguments are the leader's response to the follower's
+// last leader epoch: epoch is the leader's newest epoch that is not above the follower's, and endOffset is where that epoch ends in the
+// leader's log. They come from a Fetch response (KIP-595), or from OffsetForLeaderEpoch (KIP-101, KIP-279).
 //
 // If the follower's log does not have that epoch, the result is the end of an earlier epoch, and the follower asks again after the
 // truncation. A leader without leader epochs sends a negative endOffset. The result is then the high watermark, because the two logs are
@@ -560,8 +562,9 @@ func (l *Log) reloadProducersLocked(p *producer.StateManager, end int64) error {
 	return l.reloadProducersBelowLocked(p, end, math.MaxInt64, recallSize)
 }
 
-// reloadProducersBelowLocked is like reloadProducersLocked, but uses only snapshots whose offset is less than below. recall is how many
-// bytes before the snapshot's offset are searched for recent batches; see [Log.reloadRecentProducerBatches].
+// reloadProducersBelowLocked is like reloadProducersLocked, with two more parameters. Snapshots at or above the offset `below` are not
+// used, so that recovery can force a replay from an earlier offset. recall limits a search for older batches: a snapshot has only each
+// producer's last batch, so the batches before it are looked up in the last recall bytes before the snapshot's offset.
 //
 // The state covers all batches in the segments, even those below the log start offset. If the checkpoint file with the log start offset
 // is lost, consumers can read these batches again. The log must then still know their transactions.

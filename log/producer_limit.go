@@ -27,18 +27,18 @@ import (
 //     The logs then also forget producers whose transaction has ended.
 //  3. Replicated and transactional batches may add producers beyond the limit. If they do, the logs forget producers whose
 //     transaction has ended. If that is not enough, followers forget producers that may still retry. A leader never does that.
-//  4. A producer with an open transaction cannot be forgotten. So far above the limit, a principal with many transactional
-//     producers cannot begin a transaction in a further partition.
+//  4. A producer with an open transaction cannot be forgotten, so the count can still grow. If it gets far above the limit, a
+//     principal that has many transactional producers cannot begin a transaction in a further partition.
 //
-// Producers that a log learns from replication, from a transaction, or from its disk at startup count in no principal's share. But they
-// count against the limit, so they could fill it, and then every share would be empty. Therefore a part of the limit is reserved for new
-// producers, and these other producers cannot use it up.
+// Some producers count against the limit, but not in any principal's share: transactional producers, and producers that a log knows only
+// from replication or from its disk. They could fill the whole limit, and leave no room in any share. Therefore a part of the limit, the
+// reserve, is kept for new producers without transactions.
 //
 // Batches that a log has loaded from its disk, or has copied while catching up, are called history (see producer_history.go). The broker
-// does not know when their producers last wrote. If all these producers counted as active, they could fill the limit after a restart or
-// on a new replica, and new producers would have to wait for producer.RetryWindow. So steps 1 and 2 use the timestamps of their records
-// to decide whether they are idle, and spare only the latest producers of each log. Followers do that from step 1 on, and leaders only in
-// step 2.
+// does not know when their producers last wrote. If all these producers counted as active, they could fill the limit after a restart or on
+// a new replica, and new producers would have to wait for producer.RetryWindow. So such a producer counts as idle if the timestamp of its
+// last record is old, unless it is among the latest producers of its log. Followers forget these producers from step 1 on. Leaders forget
+// them only if a principal has used up its share (step 2).
 
 const (
 	// producerSize is the memory that one producer takes, including its map entry.
@@ -53,15 +53,16 @@ const (
 	censusInterval        = time.Minute
 	crowdedCensusInterval = 10 * time.Second
 
-	// Each producer is counted under an owner. The owner is a hash of the producer's principal, with one of these values in the two
-	// lowest bits. So each principal has three counts: its transactional producers, the producers in its share, and those in the reserve.
+	// Each principal has three counts of producers: its transactional producers, the producers in its share, and its producers in the
+	// reserve. The key of a count is a producer.Owner: a hash of the principal, with one of these values in the two lowest bits.
 	inTxns    producer.Owner = 0
 	inShare   producer.Owner = 1
 	inReserve producer.Owner = 2
 )
 
-// ProducerRetryWindow is how long after its last write a producer is assumed to retry. Even if memory is short, a leader keeps
-// the producer for that long, unless its transaction has ended or it is known only from old batches.
+// ProducerRetryWindow is how long after its last write a producer may still retry, as far as the broker assumes. A leader remembers the
+// producer for that long, even if memory is short. There are two exceptions: a producer whose transaction has ended, and a producer that is
+// known only from history (see above).
 const ProducerRetryWindow = producer.RetryWindow
 
 // errProducerMustWait rejects a new producer for lack of memory. It uses NOT_ENOUGH_REPLICAS because all clients retry that code,
@@ -87,7 +88,7 @@ type ProducerUsage struct {
 type producerLimit struct {
 	// Constant after init.
 	seed   maphash.Seed
-	origin time.Time // censuses measure their time from this moment, which is earlier than all of them
+	origin time.Time // the zero point of census times; it lies before the first census, so that all these times are positive
 
 	lastCensus time.Duration // since origin; used by RunProducerLimit alone
 	logCount   atomic.Int64  // the number of logs at startup, or at the last census
@@ -119,9 +120,9 @@ func (m *Manager) ProducerUsage() ProducerUsage {
 	return usage
 }
 
-// admitProducer is called for a prepared batch whose producer this log does not yet count for any principal. If there is memory for the
-// producer, admitProducer counts it for principal. Otherwise it returns errProducerMustWait. principal is nil if the broker itself
-// appends, which is always allowed.
+// admitProducer decides whether there is memory for the producer of the batch h. It is called after [producer.StateManager.Prepare], if the
+// log does not count this producer for any principal yet. If there is memory, admitProducer counts the producer for principal. Otherwise it
+// returns errProducerMustWait. principal is nil if the broker itself appends, which is always allowed.
 func (m *Manager) admitProducer(producers *producer.StateManager, h *protocol.RecordBatch, principal *limit.Principal) error {
 	if principal == nil {
 		return nil
@@ -186,8 +187,8 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 	c, most := takeProducerCensus(m.currentAndFutureLogs(), at), m.maxProducers()
 	c.isShareUsedUp = isShareUsedUp
 	p.logCount.Store(int64(len(c.logs)))
-	// Forget producers in the order of the steps at the top of this file. Each step goes a sixteenth of the limit below the threshold
-	// that triggers it. For example, a count above 12/16 of the limit is reduced to 11/16.
+	// Forget producers in the order of the steps at the top of this file. A step that is triggered forgets a little more than necessary: a
+	// sixteenth of the limit. For example, a count above 12/16 of the limit is reduced to 11/16.
 	c.forget(producer.Expired, 0, m.maxExpiredProducers())
 	var forgotten, active int
 	if c.count > most*3/4 {
@@ -262,9 +263,9 @@ func takeProducerCensus(logs []*Log, now producer.Time) *producerCensus {
 	return c
 }
 
-// forget makes the logs forget producers of the given risk, which is the harm that forgetting them could do. It stops when all logs
-// together have only target producers, or when only keep producers of this risk are left. The logs with the most such producers lose them
-// first. It returns how many producers were forgotten.
+// forget makes the logs forget producers of one [producer.Risk] class, and returns how many were forgotten. It stops as soon as the total
+// of all producers is down to target, or the number in this class is down to keep. The logs with the most producers of this class lose them
+// first.
 func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten int) {
 	counts, candidates := make([]int, len(c.logs)), 0
 	for i, l := range c.logs {

@@ -353,10 +353,11 @@ func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedT
 	return txns, nil
 }
 
-// BytesFrom returns the total number of bytes that can be read between offset and the limit that upTo selects. Callers use
-// it to decide whether a waiting fetch can be completed. It does no I/O while offset is at the limit. It returns
-// [EnoughBytes] if the first records are in an earlier segment than the limit: a read stops at the end of its segment, so
-// waiting longer would not make it larger. It also returns EnoughBytes if a read would fail.
+// BytesFrom returns the total number of bytes that can be read between offset and the limit that upTo selects. Callers use it to decide
+// whether a waiting fetch can be completed. It does no I/O while offset is at the limit.
+//
+// It returns [EnoughBytes] if waiting would be useless, which happens in two cases. The first is that a read would fail. The second is that
+// offset is in an earlier segment than the limit: a read stops at the end of its segment, so new records would not make it larger.
 func (l *Log) BytesFrom(offset int64, upTo UpTo) int64 {
 	for {
 		seen := l.captureReaderView()

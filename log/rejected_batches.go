@@ -14,9 +14,11 @@ import (
 // the batch with sequence 10 is then appended. Every retry of the first batch is now out of order, and its records are lost
 // (KAFKA-15591).
 //
-// So the broker remembers the sequence of each producer's last rejected batch. If an unknown producer then sends a later
-// sequence, that batch is rejected too, and is remembered instead. A producer begins its retries with its oldest unacknowledged
-// batch. So as soon as a sequence is not later than the remembered one, the retries have begun, and the batch is safe to append.
+// So the broker remembers the sequence of each producer's last rejected batch. While the log does not know the producer, it compares the
+// sequence of each new batch with the remembered one. If the new sequence is later, the batch was in flight behind the rejected batch. It
+// is rejected too, and its sequence is remembered instead. Otherwise the producer has begun its retries. It always begins with its oldest
+// unacknowledged batch, so this batch is safe to append.
+//
 // An outdated entry only costs the producer one more retry, so entries need not expire.
 
 // rejectedBatches holds the base sequence of the last rejected batch of each producer and partition. It belongs to the manager,
@@ -73,10 +75,11 @@ func (r *rejectedBatches) take(keys ...rejectedKey) (sequences []int32) {
 	return sequences
 }
 
-// NoteRejected records that a client's records for a partition were rejected with the error cause. If the producer will retry
-// them, the log then keeps its later batches from being stored first. The calls for one producer must come in the order of its
-// batches. topicID is used only if partition has no topic name, because the request has a topic id that this broker does not
-// know.
+// NoteRejected records that a client's records for a partition were rejected with the error cause. If the producer will retry them, the log
+// then keeps its later batches from being stored first. The calls for one producer must come in the order of its batches.
+//
+// A request can name a topic by an id that this broker does not know yet. partition.Topic is then empty, and topicID identifies the topic.
+// Otherwise topicID is ignored.
 func (m *Manager) NoteRejected(partition protocol.TopicPartition, topicID protocol.UUID, records []byte, cause error) {
 	var code protocol.ErrorCode
 	if errors.As(cause, &code) && !code.Retriable() { // an error without a code comes from the disk, and is retriable

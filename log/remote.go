@@ -11,9 +11,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The log of a tiered partition (KIP-405) has only the newer records, and [Log.LocalStartOffset] is where they begin. Replication
-// knows nothing else: a new replica copies only the local part. The methods in this file put the
-// remote segments in front of the log, for clients. Elsewhere in this package, "log start offset" means the local one.
+// A tiered partition (KIP-405) keeps its older records in an object store, as remote segments. Its log on the disk has only the newer
+// records, from [Log.LocalStartOffset] on. Replication covers only these local records. Clients see the remote segments and the local log
+// as one log, through the methods in this file. In the other files of this package, "log start offset" usually means the local start
+// offset.
 
 // Remote is the object store as the logs see it. No method blocks, and all may be called with a log's lock held.
 type Remote interface {
@@ -23,34 +24,41 @@ type Remote interface {
 	Epochs(l *Log) []EpochEntry
 	// MaxTimestamp returns the largest timestamp of the remote segments, or -1. It may be that of a deleted record.
 	MaxTimestamp(l *Log) int64
-	// Block returns the first block that ends above offset and has a timestamp of at least minTimestamp, or nil if there is none.
-	// The error is a [PendingError] or [ErrRemoteUnavailable], also for lost records before that block. The memory for the
-	// download is counted for reader, a principal.
+	// Block returns a part of a remote segment: the first [RemoteBlock] that ends above offset and has a timestamp of at least
+	// minTimestamp. It returns nil if there is none. reader is the principal for which the memory of the download is counted.
+	//
+	// If the block must be downloaded first, the error is a [PendingError]. If the store fails, or has lost records between offset and the
+	// block, the error is [ErrRemoteUnavailable].
 	Block(l *Log, offset, minTimestamp int64, reader string) (*RemoteBlock, error)
 }
 
-// AnyTimestamp is the minTimestamp of a consumer, which will go on to the following blocks.
+// AnyTimestamp is the minTimestamp that a consumer's fetch passes to [Remote.Block]. It matches every block. It also shows that the reader
+// is a consumer, which will probably read the following blocks too.
 const AnyTimestamp = math.MinInt64
 
 // RemoteOffsets says which records of a partition are in the object store: those from Start to below End.
 type RemoteOffsets struct {
-	// Exists says that Start is the log start offset. Until the leader has set it, that is the local start offset.
+	// Exists says that the metadata has a start offset for the partition, which is Start. It is false until the leader first writes that
+	// metadata. Until then, the log start offset is the local start offset.
 	Exists bool
 	Start  int64 // the records below it are deleted
 	End    int64
-	// Next is End, or the end of the lost offsets after it that an operator has accepted. No new record may get a lower offset.
+	// Next is the lowest offset that a new record may get. It is normally End. If the records after End are lost, and an operator has
+	// accepted the loss, Next is the offset after these records.
 	Next int64
 }
 
-// RemoteBlock is some whole batches of a remote segment, as the leader had stored them. It is valid until Release.
+// RemoteBlock is a part of a remote segment. It holds whole batches, with the same bytes as in the leader's log. It is valid until Release
+// is called.
 type RemoteBlock struct {
 	Object    string
 	Batches   []byte
 	EndOffset int64
-	Aborted   []AbortedTxn // at least those that overlap the batches
+	Aborted   []AbortedTxn // all aborted transactions that overlap Batches, and perhaps others
 	// LaterTimestamp is the largest timestamp of all later blocks, or -1. It is not set for [AnyTimestamp].
 	LaterTimestamp int64
-	// NextOffset is set by a read for a consumer, before Release. The consumer will come back for that offset.
+	// NextOffset is the offset that the consumer will fetch next. The log sets it before it calls Release, so that the [Remote] can
+	// recognize that fetch as the continuation of this one.
 	NextOffset int64
 	Release    func()
 }
@@ -59,8 +67,8 @@ type RemoteBlock struct {
 // about the store.
 var ErrRemoteUnavailable error = &protocol.Error{Code: protocol.ErrKafkaStorageError, Message: "The records are in the object store, which cannot be read now."}
 
-// ErrGapBeforeLog is an [ErrRemoteUnavailable] of [Remote.Block]: it has found no block, and records are missing just before the
-// local part.
+// ErrGapBeforeLog is a special case of [ErrRemoteUnavailable]. [Remote.Block] returns it if no block matches, and records are missing
+// between the last remote segment and the local start offset.
 var ErrGapBeforeLog = fmt.Errorf("%w", ErrRemoteUnavailable)
 
 // PendingError says that records are on their way from the object store. The caller asks again when Ready is closed.
@@ -71,7 +79,8 @@ func (*PendingError) Error() string { return "the object store has not responded
 // Unwrap returns REQUEST_TIMED_OUT, for a caller that has given up.
 func (*PendingError) Unwrap() error { return protocol.ErrRequestTimedOut }
 
-// AwaitPending reports whether err is a [PendingError] that has become ready before the end of ctx.
+// AwaitPending waits for the download if err is a [PendingError], and then returns true: the caller should try again. It returns false if
+// ctx ends first, or if err is any other error.
 func AwaitPending(ctx context.Context, err error) bool {
 	pending, ok := errors.AsType[*PendingError](err)
 	if !ok {
@@ -88,15 +97,16 @@ func AwaitPending(ctx context.Context, err error) bool {
 // SetRemote connects the logs to the object store. It is called before any log gets a role.
 func (m *Manager) SetRemote(r Remote) { m.remote.Store(&r) }
 
-// WakeReaders calls the function of [Manager.OnRetention], because a read of the log would now have another result.
+// WakeReaders wakes the fetches that wait for this log, by calling the function that was passed to [Manager.OnRetention]. It is called if
+// their result may have changed without an append, for example because the start offset has risen.
 func (l *Log) WakeReaders() {
 	if notify := l.manager.onRetention.Load(); notify != nil {
 		(*notify)(l.partition)
 	}
 }
 
-// remotePart returns the object store, and the range of this log's offsets that is stored there. The Remote is nil if the broker
-// has no object store. The offsets are zero if the partition has never had a remote segment or a deletion while it was tiered.
+// remotePart returns the object store, and the range of this log's offsets that is stored there. The Remote is nil if the broker has no
+// object store. The offsets are zero if the metadata has no remote log for the partition; see RemoteOffsets.Exists.
 func (l *Log) remotePart() (Remote, RemoteOffsets) {
 	if r := l.manager.remote.Load(); r != nil {
 		return *r, (*r).Offsets(l)
@@ -119,15 +129,17 @@ func (o RemoteOffsets) earliest(localStart int64) int64 {
 	return localStart
 }
 
-// IsRemote reports whether the metadata lists an offset in the remote log. The leader epoch of its record is then known, also
-// if the local log has dropped it.
+// IsRemote reports whether the record at offset is in the object store, according to the metadata. If so, the record's leader epoch is
+// known even after the local log has deleted the record.
 func (l *Log) IsRemote(offset int64) bool {
 	_, remote := l.remotePart()
 	return remote.Exists && remote.Start <= offset && offset < remote.End
 }
 
-// FollowLeaderStart lets a follower delete the records below the local start offset of its leader, and reports whether it has
-// deleted any. A tiered partition keeps those that clients can still read, until this broker has seen them in the object store.
+// FollowLeaderStart deletes a follower's records below leaderStart, the leader's local start offset. It reports whether it has deleted any.
+//
+// In a tiered partition, clients can still read records below leaderStart from the object store. FollowLeaderStart does not delete such
+// records. The follower keeps them until this broker has seen them in the object store.
 func (l *Log) FollowLeaderStart(leaderStart int64) (bool, error) {
 	if start, isHigher := l.NoteLeaderStart(leaderStart); isHigher {
 		return l.RaiseLocalStartOffset(start)
@@ -145,8 +157,11 @@ func (l *Log) NoteLeaderStart(leaderStart int64) (start int64, isHigher bool) {
 	return deleted, deleted > l.LocalStartOffset()
 }
 
-// UnneededByFollower returns the offset below which the leader has no local records, and the one below which no client can read
-// them either. Both are at most the high watermark. They differ only for a tiered partition, and are 0 for a leader.
+// UnneededByFollower returns two offsets that tell a follower which records it may delete. Below unneeded, the leader has no records on its
+// disk, but the object store may have them. Below deleted, clients cannot read the records at all.
+//
+// The two offsets differ only for a tiered partition, and are at most the high watermark. Both are 0 on a leader, or if the follower has no
+// records below unneeded.
 func (l *Log) UnneededByFollower() (unneeded, deleted int64) {
 	unneeded = min(l.leaderStart.Load(), l.HighWatermark())
 	if unneeded <= l.LocalStartOffset() || l.isOfLeader() {
@@ -166,9 +181,9 @@ func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (Fet
 	return data, err
 }
 
-// ReadForClient is like [Log.ReadLocal], but also serves the offsets that are only in the object store, from [Log.LogStartOffset]
-// on. If their download has not finished, the error is a [PendingError], and the offsets in the result are still valid. reader is
-// the principal for which the memory of a download is counted.
+// ReadForClient is like [Log.ReadLocal], but also serves the offsets that are only in the object store, from [Log.LogStartOffset] on. If
+// the records have not been downloaded yet, the error is a [PendingError]. The result then has no records, but its high watermark and other
+// offsets are valid. reader is the principal for which the memory of a download is counted.
 //
 // maxBytes limits the size of the decrypted batches, as [Region.AppendOpened] returns them. So the region of an encrypted topic
 // can be larger than maxBytes.
@@ -204,7 +219,8 @@ func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch b
 	return data, err
 }
 
-// readBlock completes data with batches of a block, which the region then holds.
+// readBlock sets data.Region to the batches of block that the read asks for, beginning at data.FirstOffset. The region takes over the
+// block, and releases it later. If there are no such batches, readBlock releases the block itself.
 func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upTo UpTo, minOneBatch bool) error {
 	o, limit := l.openBlock(block), data.HighWatermark
 	if upTo == UpToLastStable {
@@ -238,8 +254,9 @@ func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upT
 	if l.Config().Cipher != nil {
 		data.Region.encrypted = o
 	}
-	// The batches may begin above the offset that was asked for, after an accepted loss. A transaction that has ended in between
-	// must not be listed: the consumer would miss its marker, and skip the producer's next records.
+	// If records were lost and an operator has accepted that, the batches can begin above the requested offset. An aborted transaction
+	// whose marker lies in that gap must not be listed. The consumer would never see the marker, so it would skip the producer's later
+	// records as aborted too.
 	first := max(data.FirstOffset, firstBase)
 	for _, t := range block.Aborted {
 		if upTo == UpToLastStable && t.LastOffset >= first && t.FirstOffset < data.NextOffset {
@@ -260,7 +277,8 @@ func (b *RemoteBlock) header(pos int64) (batchHeader, error) {
 	return h, nil
 }
 
-// openBlock presents a block as a segment's file, whose last release releases the block.
+// openBlock wraps a block in an openSegment, so that it can be read like a segment's file. The block is released together with the last
+// reference to that file.
 func (l *Log) openBlock(b *RemoteBlock) *openSegment {
 	return &openSegment{log: l, path: b.Object, file: newOpenFile(blockFile{block: b}, nil)}
 }
@@ -276,7 +294,7 @@ func (r *Region) InMemory() (stored []byte, blockSize int64) {
 	return nil, 0
 }
 
-// blockFile has the methods of a File that a [Region] calls.
+// blockFile is a File that reads from a block in memory. It implements only the methods that a [Region] calls; the embedded File is nil.
 type blockFile struct {
 	File
 	block *RemoteBlock
@@ -302,7 +320,9 @@ func (l *Log) epochsWithRemote() *LeaderEpochCache {
 	}
 	if store, remote := l.remotePart(); remote.End > 0 {
 		for _, e := range store.Epochs(l) {
-			if e.Epoch >= 0 && e.StartOffset < l.LogEndOffset() { // a mirror truncates its log before its remote log
+			// Skip epochs beyond the end of the log. They can exist for a moment, because a mirror truncates its local log first, and its
+			// remote segments afterwards.
+			if e.Epoch >= 0 && e.StartOffset < l.LogEndOffset() {
 				all.AssignEntry(e)
 			}
 		}
@@ -321,9 +341,10 @@ func (l *Log) LatestEpochWithRemote() int32 {
 	return l.epochsWithRemote().LatestEpoch()
 }
 
-// continueRemote prepares a log that is about to lead. If the log lacks records that were copied, or has others at their
-// offsets, it begins again where the remote segments end. That happens after an unclean election, a power cut or the loss
-// of a disk. So no offset of a remote segment is used twice, and an empty replica does not take the history with it.
+// continueRemote is called before a replica becomes leader, and makes sure that its log continues the remote segments. After an unclean
+// election, a power cut or the loss of a disk, the log may end before the remote segments do, or have different records at the same
+// offsets. continueRemote then empties the log, and starts it at the end of the remote segments. Otherwise new records would reuse the
+// offsets of uploaded records, and an empty replica would make the uploaded records unreadable.
 func (l *Log) continueRemote(leaderEpoch int32) error {
 	store, remote := l.remotePart()
 	isNewLeadership := leaderEpoch > l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && !l.isOfLeader())
@@ -347,8 +368,8 @@ func (l *Log) continueRemote(leaderEpoch int32) error {
 	return l.TruncateFullyAndStartAt(remote.Next, leaderEpoch)
 }
 
-// hasOtherEpochAt reports whether the log has a batch at offset whose leader epoch is not the given one. Only the batch itself
-// proves that, because the caller then deletes records.
+// hasOtherEpochAt reports whether the log has a batch at offset whose leader epoch is not the given one. The caller deletes records if the
+// result is true. So a mismatch in the epoch cache is not enough, and the batch's own header is read to confirm it.
 func (l *Log) hasOtherEpochAt(offset int64, epoch int32) (bool, error) {
 	if l.EpochForOffset(offset) == epoch {
 		return false, nil
@@ -366,7 +387,7 @@ func (l *Log) hasOtherEpochAt(offset int64, epoch int32) (bool, error) {
 	return err == nil && h.baseOffset <= offset && h.epoch != epoch, err
 }
 
-// AbortedTxns returns the aborted transactions that overlap the offsets from first to below end, which must be stable.
+// AbortedTxns returns the aborted transactions that overlap the offset range [first, end). end must not be above the last stable offset.
 func (l *Log) AbortedTxns(first, end int64) ([]AbortedTxn, error) {
 	segments := *l.segments.Load()
 	i := segments.floor(first)
@@ -376,7 +397,8 @@ func (l *Log) AbortedTxns(first, end int64) ([]AbortedTxn, error) {
 	return l.collectAborted(segments[i:], first, end)
 }
 
-// SegmentAround returns the base offset of the segment that holds offset, and that of the next segment or math.MaxInt64.
+// SegmentAround returns the base offsets of the segment that holds offset and of the next segment. If there is no next segment, next is
+// math.MaxInt64.
 func (l *Log) SegmentAround(offset int64) (base, next int64) {
 	segments := *l.segments.Load()
 	i := max(0, segments.floor(offset))
@@ -397,8 +419,8 @@ func (l *Log) SizeFrom(offset int64) (int64, error) {
 	return segments.size() - pos, err
 }
 
-// ProducersBelow returns a snapshot of the producers whose last batch lies below offset. A replica that begins at offset cannot
-// learn of them from the batches.
+// ProducersBelow returns a snapshot of the producers whose last batch lies below offset. It is for a new replica whose log begins at
+// offset. That replica never gets the batches of these producers, so it would otherwise not know them.
 func (l *Log) ProducersBelow(offset int64) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -409,7 +431,8 @@ func (l *Log) ProducersBelow(offset int64) ([]byte, error) {
 	return p.SnapshotBelow(offset), nil
 }
 
-// StartWithProducers is [Log.TruncateFullyAndStartAt], after which the log knows the result of [Log.ProducersBelow].
+// StartWithProducers empties the log and starts it at offset, like [Log.TruncateFullyAndStartAt]. Then it loads the producers in snapshot,
+// which is the result of [Log.ProducersBelow] on the log that is being copied.
 func (l *Log) StartWithProducers(offset int64, snapshot []byte, leaderEpoch int32) error {
 	entries, err := ParseProducerSnapshot(snapshot)
 	if err == nil {

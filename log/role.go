@@ -93,9 +93,9 @@ func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
 	return nil
 }
 
-// copyLeaderEpochFrom adds the current leader epoch of the log from to this log's epoch cache, if from is the leader. Both logs
-// must have the same batches. This log has learned its epochs from the copied batches, so it would otherwise miss an epoch in
-// which nothing has been written yet.
+// copyLeaderEpochFrom is called on a future log l that has caught up with the log that it replaces. l has learned its leader epochs from
+// the copied batches, so it lacks the current epoch if no batch has been written in that epoch yet. If the replaced log is the leader,
+// copyLeaderEpochFrom therefore adds its current epoch to the epoch cache of l.
 func (l *Log) copyLeaderEpochFrom(from *Log) error {
 	if !from.leading.Load() {
 		return nil

@@ -8,10 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 )
 
-// segmentForAppendLocked returns the segment for an append of size bytes, with offsets from about firstOffset to lastOffset. That
-// is the active segment, unless it is too old, its indexes are full, or the append would make it too large or its offsets too far
-// apart. In those cases a new segment is rolled. If the broker has too many segments, small ones are not rolled (see
-// segment_limit.go).
+// segmentForAppendLocked returns the segment for an append of size bytes. That is the active segment, or a new one if shouldRollLocked
+// requires it. lastOffset is the last offset of the append. firstOffset is its first offset, or a lower bound if the first offset is
+// unknown, as for a compressed legacy message set.
 func (l *Log) segmentForAppendLocked(cfg *Config, size, firstOffset, lastOffset, maxTimestamp, nowMs int64) (*segment, error) {
 	s := l.segments.Load().active()
 	roll, err := l.shouldRollLocked(s, cfg, size, lastOffset, maxTimestamp, nowMs)
@@ -21,12 +20,14 @@ func (l *Log) segmentForAppendLocked(cfg *Config, size, firstOffset, lastOffset,
 	return l.rollLocked(cfg, firstOffset, lastOffset, nowMs)
 }
 
-// shouldRollLocked reports whether an append of size bytes needs a new segment instead of the active segment s.
+// shouldRollLocked reports whether an append of size bytes needs a new segment instead of the active segment s. It does if s would become
+// too large, is too old, has a full index, or cannot hold lastOffset.
 func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTimestamp, nowMs int64) (bool, error) {
 	have := s.size.Load()
 	if !s.canHoldOffset(lastOffset) {
 		return true, nil
 	}
+	// If the broker has too many segments, a small segment is not rolled, whatever the topic's settings say; see segment_limit.go.
 	if have < minCrowdedSegmentSize && l.isCrowded() {
 		return false, nil
 	}
@@ -137,7 +138,9 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 	}
 	if active.baseOffset >= base {
 		if active.size.Load() == 0 {
-			return active, nil // happens if the settings allow no index entry at all
+			// If segment.index.bytes is too small for a single entry, even an empty segment has a full index, and asks for a roll. A new
+			// segment would be no better, so keep this one.
+			return active, nil
 		}
 		return nil, fmt.Errorf("roll a segment at %d of %v: the active one begins at %d", base, l.partition, active.baseOffset)
 	}

@@ -59,9 +59,11 @@ type segment struct {
 	firstTimestamp     int64        // max timestamp of the first batch; segment.ms counts from it
 	created            int64        // creation time in ms; segment.ms counts from it if the first batch has no timestamp
 	timeDirty          bool         // maxTimestamp may lack its entry in the time index
-	inNewDir           bool         // the directory was created with this segment, and its indexes have not been loaded yet
-	bytesSinceIndex    int64        // bytes appended since the last offset index entry
-	jitter             int64        // random milliseconds that are subtracted from segment.ms
+	// inNewDir is set for the first segment of a newly created directory. No earlier segment can have left index files there, so
+	// openIndexesLocked need not remove any. It clears the flag at its first call.
+	inNewDir        bool
+	bytesSinceIndex int64 // bytes appended since the last offset index entry
+	jitter          int64 // random milliseconds that are subtracted from segment.ms
 }
 
 func newSegment(baseOffset, nowMs int64) *segment {
@@ -200,8 +202,8 @@ func (r *recentEnds) positionOf(offset int64) (pos int64, ok bool) {
 
 // activeIndexes holds the offset index and the time index of the active segment, whose newest entries may be only in memory.
 type activeIndexes struct {
-	// The time index file is always written before the offset index file. So recovery can rely on the time index for the
-	// largest timestamp up to the last entry of the offset index.
+	// The time index file is always written before the offset index file, so it covers at least the same batches. Recovery relies on that:
+	// if the offset index covers a batch, the time index already accounts for that batch's timestamp.
 	offsets, times *index.Sparse
 	lastTime       index.Entry // the newest time entry; key noTimestamp if there is none
 }

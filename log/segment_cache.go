@@ -56,8 +56,8 @@ func (c *segmentCache) remove(o *openSegment) {
 	delete(c.at, o)
 }
 
-// pickToEvict returns a segment to close if too many are open, and otherwise nil. It never returns the segment named by the
-// argument. n is the number of segments examined.
+// pickToEvict returns a segment to close if too many are open, and otherwise nil. It never returns its argument, the segment that has just
+// been opened. n is the number of segments examined.
 func (c *segmentCache) pickToEvict(but *openSegment) (o *openSegment, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

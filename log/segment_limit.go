@@ -29,7 +29,9 @@ func (m *Manager) RunSegmentLimit() {
 	maxSegments := cmp.Or(m.opts.MaxSegments, int(memory.Limit()/segmentMemory))
 	defer func() { memory.Set(int64(m.segmentCount) * segmentMemory) }()
 	m.segmentCount += int(m.rolls.Swap(0))
-	if m.hasCountedSegments && m.segmentCount < maxSegments/4*3 { // near the limit, count exactly: an incident depends on it
+	// segmentCount is an estimate: it includes the new segments, but not the deletions. That is enough far below the limit. Near the limit,
+	// count exactly, because the health check reports an incident based on this number.
+	if m.hasCountedSegments && m.segmentCount < maxSegments/4*3 {
 		return
 	}
 	logs := m.currentAndFutureLogs()

@@ -23,9 +23,8 @@ type Verification struct {
 	index      int  // position in log.verifications until End is called; guarded by log.mu
 }
 
-// BeginVerification begins the append of a producer's transactional batch. If open is true, the log already has the
-// producer's transaction open, and the coordinator need not be asked. The caller passes the verification to the append and
-// then calls End.
+// BeginVerification begins the append of a producer's transactional batch. The result `open` is true if the producer already has an open
+// transaction in this log. The coordinator need not be asked then. The caller passes the verification to the append and then calls End.
 func (l *Log) BeginVerification(producerID int64, epoch int16) (v *Verification, open bool, err error) {
 	v = &Verification{log: l, producerID: producerID, epoch: epoch}
 	l.mu.Lock()
@@ -69,9 +68,12 @@ func (l *Log) voidAllVerificationsLocked() {
 	}
 }
 
-// checkTransactionLocked rejects two kinds of batches. A batch whose [Verification] is void would open a transaction that never
-// ends. A late marker (KIP-1228) would end the wrong transaction. From transaction version 2 on, a marker has a higher epoch than
-// the transaction that it ends. So if the open transaction has the marker's epoch, it is already the producer's next transaction.
+// checkTransactionLocked rejects two kinds of batches. The first is a batch whose [Verification] is void, because it would open a
+// transaction that never ends.
+//
+// The second is a marker that arrives late, when the producer has already begun its next transaction (KIP-1228). That marker would end the
+// wrong transaction. It can be recognized from transaction version 2 on, where a marker has a higher epoch than the transaction that it
+// ends: a marker is late if the open transaction has the same epoch as the marker.
 func (l *Log) checkTransactionLocked(producers *producer.StateManager, h *protocol.RecordBatch, opts *AppendOptions) error {
 	if v := opts.Verification; v != nil && v.log != l {
 		// The partition has moved to another data directory since the verification began.
@@ -80,7 +82,7 @@ func (l *Log) checkTransactionLocked(producers *producer.StateManager, h *protoc
 	if v := opts.Verification; v != nil && (v.void || v.producerID != h.ProducerID || v.epoch != h.ProducerEpoch) {
 		return protocol.Errorf(protocol.ErrInvalidTxnState, "Record was not part of an ongoing transaction")
 	}
-	// A transaction with the highest epoch can only end with that epoch (KAFKA-20090).
+	// The epoch math.MaxInt16 cannot be raised, so a marker with that epoch may end a transaction of the same epoch (KAFKA-20090).
 	raisesEpoch := h.IsControl() && opts.TransactionVersion >= 2 && h.ProducerEpoch < math.MaxInt16
 	if raisesEpoch && producers.HasOpenTransaction(h.ProducerID, h.ProducerEpoch) {
 		return protocol.Errorf(protocol.ErrInvalidProducerEpoch,

@@ -58,7 +58,8 @@ func OpenEpochCache(fsys vfs.FS, dir string) (*EpochCache, error) {
 	return c, nil
 }
 
-// NewEpochCacheForRebuild returns an empty cache whose next flush overwrites a damaged file, even if it is still empty.
+// NewEpochCacheForRebuild returns an empty cache that replaces a damaged file. The next flush overwrites that file, even if no epoch has
+// been added to the cache by then.
 func NewEpochCacheForRebuild() *EpochCache { return &EpochCache{flushed: new([]EpochEntry)} }
 
 // WasBlank reports whether the file was missing or had no bytes when it was opened.
@@ -67,7 +68,8 @@ func (c *EpochCache) WasBlank() bool { return c.blank }
 // WasVerified reports whether the file had a correct checksum when it was opened.
 func (c *EpochCache) WasVerified() bool { return c.verified }
 
-// epochChecksumBase is added to the checksum of the epochs, which makes it an offset above the end of any log.
+// The checksum of the epochs is stored in place of an offset; see withEpochChecksum. epochChecksumBase is added to it, so that it is higher
+// than any real offset.
 const epochChecksumBase = 9_000_000_000_000_000_000
 
 // withEpochChecksum returns the entries to write to the file: the given ones, and an extra entry with their checksum. The extra
@@ -221,8 +223,7 @@ func (c *EpochCache) NoteRecovered(epoch int32, baseOffset int64) {
 	}
 }
 
-// ReplaceRange substitutes the given entries for the cached ones in the offset range that starts at the first given entry and
-// ends before endOffset.
+// ReplaceRange replaces the cached entries in the offset range [entries[0].StartOffset, endOffset) with the given entries.
 func (c *EpochCache) ReplaceRange(entries []EpochEntry, endOffset int64) {
 	if len(entries) == 0 {
 		return
@@ -278,10 +279,11 @@ func (c *EpochCache) LatestEpoch() int32 {
 	return -1
 }
 
-// EndOffsetFor returns where the requested epoch ended, in a log that ends at logEndOffset: the largest known epoch
-// that is not above the requested one, and the offset at which the next epoch begins. For an epoch older than all
-// known ones it returns that epoch and the offset at which the oldest known one begins, because the records of the
-// requested epoch are gone. For an epoch newer than all known ones, and for -1, it returns -1 and -1.
+// EndOffsetFor returns where the requested epoch ends. foundEpoch is the largest known epoch that is not above the requested one. endOffset
+// is the offset at which the next epoch begins, or logEndOffset if there is no next epoch.
+//
+// If the requested epoch is older than all known epochs, its records are gone. The results are then the requested epoch and the start
+// offset of the oldest known epoch. If the requested epoch is -1, or newer than all known epochs, both results are -1.
 func (c *EpochCache) EndOffsetFor(epoch int32, logEndOffset int64) (foundEpoch int32, endOffset int64) {
 	entries := c.Entries()
 	n := len(entries)

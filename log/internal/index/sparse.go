@@ -63,8 +63,7 @@ type Sparse struct {
 	path      atomic.Pointer[string] // changes only when a log's directory is renamed
 	entrySize int
 
-	// before, if not nil, is the segment's other index. Write writes that index first, so that after a crash of the process its
-	// file covers at least the batches that this index's file covers.
+	// before is the segment's other index, or nil; see [Sparse.WriteAfter].
 	before *Sparse
 
 	cache   Cache
@@ -92,7 +91,8 @@ func newSparseIndex(fsys vfs.FS, path string, entrySize int) *Sparse {
 	return x
 }
 
-// WriteAfter makes each later write of x write the index other first. The file of other is then never behind the file of x.
+// WriteAfter sets the order in which a segment's two indexes are written: from now on, x.Write calls other.Write first. So after a crash of
+// the process, the other index's file covers at least the same batches as this index's file.
 func (x *Sparse) WriteAfter(other *Sparse) { x.before = other }
 
 // ResetCache forgets what lookups have read from the file.
@@ -324,9 +324,11 @@ func (c *Cache) Reset() {
 	}
 }
 
-// indexPiece is a run of consecutive entries of an index file. The piece can serve a lookup if the target is not below its first
-// entry and is below its last entry. For that purpose the last entry is a copy of the next piece's first entry or, at the end of
-// a complete file, a sentinel above all targets. The first piece of a file also serves targets below its first entry.
+// indexPiece is a run of consecutive entries of an index file. It can serve a lookup if first entry <= target < last entry. The first piece
+// of a file also serves all lower targets.
+//
+// Each piece ends with an extra entry, so that no target falls between two pieces. The extra entry is a copy of the next piece's first
+// entry. In the last piece of a complete file, it is a sentinel above all targets.
 type indexPiece struct {
 	base    int
 	entries []Entry

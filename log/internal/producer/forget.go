@@ -10,31 +10,36 @@ import (
 // and librdkafka are 2 and 5 minutes.
 const RetryWindow = 15 * time.Minute
 
-// Owner identifies the principal's share of memory against which a producer counts. It is not saved in snapshots. 0 means that
-// the producer counts against no share.
+// Owner says to which principal a producer's memory is charged. Package log chooses the values, and limits the number of producers for
+// each. 0 means that the producer is charged to no principal. Owners are not saved in snapshots.
 type Owner uint64
 
-// Risk classifies a producer by the harm that forgetting it could do. history.go explains the word history.
+// Risk classifies a producer by the harm that forgetting it could do.
+//
+// Two of the classes are for producers that are known only from history, that is, from batches that this replica has loaded from its disk
+// or copied while catching up (see history.go). The replica can judge their age only by record timestamps, which may be wrong because
+// clients choose them.
 type Risk int
 
 // The risks, in ascending order.
 const (
 	Idle        Risk = iota // it has not written within RetryWindow
-	Expired                 // it is from the history, and has expired if its timestamp is true
+	Expired                 // it is known only from history, and has expired according to its last timestamp
 	BetweenTxns             // its transaction has ended, so it has no batch to retry
-	LooksIdle               // it is from the history, and is idle if its timestamp is true
-	MayRetry                // a retry would be stored twice
-	InTxn                   // its transaction would never end
+	LooksIdle               // it is known only from history, and is idle according to its last timestamp
+	MayRetry                // it may still retry; if it were forgotten, the retry would be stored twice
+	InTxn                   // it has an open transaction, which would never end if the producer were forgotten
 	riskCount
 )
 
 // Census holds the number of a partition's producers for each [Risk].
 type Census [riskCount]int
 
-// Time is the moment of a census.
+// Time holds the clock readings by which a census classifies producers. A census is the periodic count of the producers in all logs.
 type Time struct {
 	Monotonic time.Duration // a positive reading of a monotonic clock, or 0 during a start
-	// A producer of the history is Expired or LooksIdle if its last timestamp is not later than these.
+	// A producer that is known only from history is Expired if its last timestamp is at most ExpiredMs. It is LooksIdle if that timestamp
+	// is at most IdleMs.
 	ExpiredMs, IdleMs int64
 }
 
@@ -54,8 +59,8 @@ func (t *producerTable) risk(p *producer, now Time) Risk {
 	return MayRetry
 }
 
-// NeedsOwner reports whether a producer counts against no share of memory, and has no open transaction. The producer must be
-// known.
+// NeedsOwner reports whether a producer has neither an [Owner] nor an open transaction. The producer must be in the state; see
+// [StateManager.HasProducer].
 func (m *StateManager) NeedsOwner(producerID int64) bool {
 	p := m.table.producers[producerID]
 	return p.owner == 0 && p.txnFirstOffset < 0
@@ -108,8 +113,8 @@ func (t *producerTable) sortedOffsets(matches func(*producer) bool) (offsets []i
 	return offsets
 }
 
-// forgetUpTo forgets up to len(offsets) matching producers whose last offset is not above the last element of offsets. offsets is
-// a prefix of a result of sortedOffsets. byOwner may be nil.
+// forgetUpTo forgets the oldest producers that match, and returns their number. offsets holds the last offsets of the producers to forget,
+// and must be a prefix of the result of sortedOffsets(matches). If byOwner is not nil, the producers are subtracted from it.
 func (m *StateManager) forgetUpTo(offsets []int64, matches func(*producer) bool, byOwner map[Owner]int) (forgotten int) {
 	if len(offsets) == 0 {
 		return 0

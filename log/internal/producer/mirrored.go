@@ -7,7 +7,7 @@ import "github.com/barnabas-broker/barnabas/protocol"
 // value means that nothing was copied.
 type MirroredRange struct {
 	End   int64 // the offset after the last copied batch
-	Lossy bool  // the source may have had later batches
+	Lossy bool  // the failover was not planned, so the source may have had batches that were never copied
 }
 
 // mayBeOtherProducer reports whether the new batch h may come from a different producer than the copied batch b, although both
@@ -17,9 +17,10 @@ func (c MirroredRange) mayBeOtherProducer(b batchMetadata, h *protocol.RecordBat
 	return b.lastOffset < c.End && (h.TimestampType() == protocol.LogAppendTime || b.timestamp != h.MaxTimestamp)
 }
 
-// allowsRepeat reports whether a producer's first batch in this cluster is stored although it repeats the sequences of a copied
-// batch. With LogAppendTime, the timestamps cannot show whether it is a retry or the batch of another producer. Storing it risks
-// a duplicate. That is better than losing its records, and better than OUT_OF_ORDER_SEQUENCE_NUMBER, which stops some clients.
+// allowsRepeat reports whether a producer's first batch in this cluster may have the same sequences as a copied batch. That is allowed only
+// with LogAppendTime, where the timestamps cannot show whether the batch is a retry or comes from another producer. If the batch is stored,
+// it may be a duplicate. But the alternatives are worse: treating it as a retry may lose its records, and rejecting it with
+// OUT_OF_ORDER_SEQUENCE_NUMBER stops some clients.
 func (c MirroredRange) allowsRepeat(h *protocol.RecordBatch, p *pendingProducer) bool {
 	if h.TimestampType() != protocol.LogAppendTime || p.known == nil || h.ProducerEpoch != p.knownEpoch || p.next.batchCount > 0 {
 		return false

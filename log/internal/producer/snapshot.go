@@ -143,7 +143,8 @@ func (m *StateManager) TakeSnapshot() error {
 	return nil
 }
 
-// RestoreSnapshot writes the snapshot of past, an earlier state of the same partition, atomically and durably.
+// RestoreSnapshot recreates a snapshot file that is missing or damaged. The caller has rebuilt the partition's state at the snapshot's
+// offset, and passes it as the argument `past`. The file is written atomically and durably. The producers in m do not change.
 func (m *StateManager) RestoreSnapshot(past *StateManager) error {
 	m.AddSnapshot(past.endOffset)
 	return vfs.ReplaceFile(m.fs, past.snapshotPath(past.endOffset), AppendSnapshot(nil, past.snapshotEntries()))
@@ -245,9 +246,11 @@ func (m *StateManager) LatestSnapshot() (int64, bool) {
 	return 0, false
 }
 
-// TruncateAndReload resets the state for a log that spans logStartOffset to logEndOffset. It deletes the snapshots outside
-// that range. Then, unless the state already ends at logEndOffset, it loads the newest snapshot that can be read and whose
-// offset is less than below. The caller must replay the log from EndOffset.
+// TruncateAndReload resets the state for a log that spans logStartOffset to logEndOffset. It deletes the snapshots outside that range. Then
+// it loads the newest readable snapshot, unless the state already ends at logEndOffset. The caller must replay the log from EndOffset.
+//
+// Snapshots at or above the offset `below` are not loaded. Recovery uses that to replay more of the log, if it must rebuild transaction
+// indexes. Other callers pass math.MaxInt64.
 //
 // Unlike Apache Kafka, it keeps a snapshot whose offset is exactly logStartOffset. That snapshot may be the only file that still knows
 // the producers of the deleted segments.
@@ -304,14 +307,13 @@ func readProducerSnapshot(fsys vfs.FS, path string) ([]SnapshotEntry, error) {
 	return entries, nil
 }
 
-// load adds the producers of the snapshot at offset to the state. This replica has not just seen them write, so they count as history,
-// and the old ones beyond limit are dropped; see history.go.
+// load adds the producers of the snapshot at offset to the state. A snapshot can hold very many producers that have expired since it was
+// written. So load drops the producers with old timestamps, except for about limit.Keep of the latest; see [HistoryLimit].
 func (m *StateManager) load(offset int64, entries []SnapshotEntry, limit HistoryLimit) {
 	for i := range entries {
 		e := &entries[i]
-		// If a snapshot lists a producer twice, keep the first entry. That entry may have added an open transaction to the table. A
-		// second entry without a transaction would replace the producer, which could then be dropped while its transaction is still
-		// listed as open.
+		// If a snapshot lists a producer twice, keep the first entry. Without this check, a second entry without a transaction could
+		// replace a first entry with one. The producer could then expire, but its transaction would stay in the list ongoing forever.
 		if m.HasProducer(e.ProducerID) {
 			continue
 		}

@@ -59,8 +59,8 @@ type Active struct {
 	TxnStartOffset   int64 // first offset of its open transaction, or -1
 }
 
-// LastRecord identifies the batch that compaction must keep for an active producer: the one that ends at LastDataOffset
-// or, if that is -1, the marker with ProducerEpoch.
+// LastRecord identifies the batch that compaction must keep for an active producer. That is the batch that ends at LastDataOffset. If
+// LastDataOffset is -1, it is the producer's transaction marker with the epoch ProducerEpoch.
 type LastRecord struct {
 	LastDataOffset int64
 	ProducerEpoch  int16
@@ -100,8 +100,10 @@ type producerTable struct {
 	producers map[int64]*producer
 	removed   int // how many entries were deleted from that map since it was allocated; see shrink
 
-	historyEnd     int64 // the batches below this offset were loaded or copied, not seen being written; see history.go
-	countAfterDrop int   // the lowest number of producers since NoteHistory last searched for old ones
+	historyEnd int64 // this replica loaded the batches below this offset from its disk, or copied them to catch up; see history.go
+	// countAfterDrop is the lowest size that the map producers has had since NoteHistory last searched it for old producers. NoteHistory
+	// searches again only when the map has grown well beyond that size.
+	countAfterDrop int
 
 	// Both lists are sorted by first offset.
 	ongoing      []openTxn
@@ -220,8 +222,8 @@ func (p *producer) update(next *producer) {
 	p.coordinatorEpoch, p.txnFirstOffset, p.lastTimestamp = next.coordinatorEpoch, next.txnFirstOffset, next.lastTimestamp
 }
 
-// pendingProducer is the state that a producer will have once the append is written. Its field next starts as a copy
-// of the current state, but holds only the new batches.
+// pendingProducer is the state that a producer will have once the append is written. That state is in the field `next`. It starts as a copy
+// of the current state without the batches, and collects the batches of this append.
 type pendingProducer struct {
 	producerID   int64
 	known        *producer // its current state, nil if new
@@ -292,9 +294,9 @@ func (m *StateManager) FindDuplicate(h *protocol.RecordBatch) (DuplicateBatch, b
 // resulting changes for Commit. h is the batch's header with the offset and timestamps that it will be written with.
 // batch is the whole batch and is read only if h is a control batch. A batch without a producer id is ignored.
 //
-// If a client sends a batch again, Prepare returns the earlier one and true, but no error: the batch must not be
-// written again, and the client gets the earlier batch's offsets. After an error or a duplicate nothing is left
-// prepared. The errors are the Kafka codes for the producer.
+// If the batch is a client's retry of a stored batch, Prepare returns the stored batch, true and no error. The caller must not write the
+// batch again, and must respond with the stored batch's offsets. After an error or a retry, all prepared changes are discarded. An error
+// has the Kafka error code that the producer must get.
 func (m *StateManager) Prepare(origin Origin, h *protocol.RecordBatch, batch []byte) (DuplicateBatch, bool, error) {
 	if !h.HasProducerID() {
 		return DuplicateBatch{}, false, nil
@@ -461,9 +463,9 @@ func (m *StateManager) prepareMarker(origin Origin, h *protocol.RecordBatch, mar
 	return nil
 }
 
-// Commit applies the prepared changes. endOffset is one past the last offset of the append. Aborted transactions that the
-// append completes are added to aborted, unless that is nil. If that fails, Commit still applies all changes and returns
-// the error.
+// Commit applies the prepared changes. endOffset is one past the last offset of the append. If the append aborts transactions, Commit
+// passes each of them to the appender `aborted`, which may be nil. If the appender fails, Commit still applies all changes, and returns the
+// error.
 func (m *StateManager) Commit(endOffset int64, aborted AbortedTxnAppender) error {
 	m.endOffset = endOffset
 	t := m.table
@@ -529,9 +531,10 @@ func insertTxn(txns *[]openTxn, txn openTxn) {
 	*txns = slices.Insert(*txns, i, txn)
 }
 
-// lastStableOffset returns the last stable offset as it will be when the marker of txn is replicated: the first offset
-// of the oldest transaction that was open then, or else the offset after the marker. On a follower, one append can
-// also begin later transactions. They do not count, because they may be truncated again.
+// lastStableOffset returns what the last stable offset will be once the marker of txn is replicated. That is the first offset of the oldest
+// other transaction that is open at the marker. If there is none, it is the offset after the marker.
+//
+// On a follower, the same append can also begin transactions after the marker. These do not count, because they may be truncated again.
 func (t *producerTable) lastStableOffset(txn completedTxn) int64 {
 	for i := range t.ongoing {
 		if t.ongoing[i].firstOffset != txn.FirstOffset {

@@ -54,9 +54,10 @@ func (t *Buffer) AppendRange(dst []byte, pos, size int64) ([]byte, bool) {
 	if from := pos - t.start; from >= 0 && from+size <= int64(len(t.buf)) {
 		return append(dst, t.buf[from:from+size]...), true
 	}
-	// A reader that asks for the end of the file will probably ask for the next append too, so begin to keep a copy. All logs
-	// share the count, so load it before adding to it. Otherwise, at the limit, every read without a copy would write to the same
-	// memory.
+	// A reader that asks for the end of the file will probably ask for the next append too, so begin to keep a copy.
+	//
+	// Check the count with Load before calling Add. Otherwise, once the limit is reached, all these reads would keep writing to a counter
+	// that all logs share, and the processors would contend for it.
 	wantsCopy := t.buf == nil && pos+size == t.start && size <= tailCopyBytes
 	if wantsCopy && t.count.Load() < maxTailCopies {
 		if t.count.Add(1) <= maxTailCopies {
