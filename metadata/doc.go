@@ -2,9 +2,9 @@
 // features, and which broker is the controller.
 //
 // It has four main types. An [Image] is all metadata at one moment. It is immutable, so any goroutine may read it without a lock and keep
-// it as long as needed. A [Record] is one change, with a versioned encoding of its own; a sequence of records turns one image into the
-// next (see [Draft]). A [Delta] lists what differs between two images, in the terms that replication, config listeners and coordinators
-// need. A [Store] keeps the records, publishes images, and executes admin commands. There are three stores: metadata/raftstore uses the
+// it as long as needed. A [Record] is one change, with a versioned encoding of its own; a sequence of records turns one image into the next
+// (see [Draft]). A [Delta] lists what differs between two images, so that replication, config listeners and coordinators can react to a
+// change. A [Store] keeps the records, publishes images, and executes admin commands. There are three stores: metadata/raftstore uses the
 // embedded Raft log, zkstore uses ZooKeeper, and metadata/kraftstore uses Apache Kafka's KRaft controllers. During a migration,
 // metadata/switchstore changes from one store to another.
 //

@@ -146,7 +146,8 @@ func IncrementSequence(sequence, by int32) int32 {
 	return sequence + by
 }
 
-// MayBeTransactional returns false if b is certainly not a transactional batch. It looks only at magic and attributes.
+// MayBeTransactional returns false if b is certainly not a transactional batch. It looks only at the magic and the attributes, so b may
+// still be invalid if the result is true.
 func MayBeTransactional(b []byte) bool {
 	return len(b) >= BatchOverhead && b[BatchMagicPos] == 2 && b[batchAttrPos+1]&attrTransactional != 0
 }

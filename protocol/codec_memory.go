@@ -34,10 +34,11 @@ func measureRecords(b []byte, h *RecordBatch) compress.Sizes {
 	return compress.Measure(compressCodec(wrapper.magic, wrapper.codec()), wrapper.value)
 }
 
-// runBounded waits until the pool of u has enough memory, and then calls work, which walks one batch with buf. cost(size) returns the
-// memory that work needs if the records decompress to size bytes. work is called with the same size, and must not wait for anything.
+// runBounded waits until u.Pool has enough memory, and then calls the function `work`, which reads the records of one batch with buf and
+// must not wait for anything. Its argument is the size that the decompressed records are assumed to have. cost returns how much memory it
+// needs for such a size.
 //
-// The true size of the records is known only after decompression. But work must not ask for more memory while it runs: several walks
+// The true size of the records is known only after decompression. But `work` must not ask for more memory while it runs: several such calls
 // could each hold a part of the pool, and wait forever for the rest. So the first attempt is limited to an estimated size. If the records
 // exceed it, runBounded releases all memory, waits for a larger amount, and calls work again. The last attempt is limited only by
 // buf.MaxDecompressedBytes, so a wrong estimate never causes a batch to be rejected.
@@ -73,8 +74,9 @@ func (buf *RecordsBuffer) releaseWindow() {
 	buf.window = nil
 }
 
-// windowCost returns how large RecordsBuffer.window can grow for records that decompress to size bytes. Skimming a batch does not grow
-// the window. A legacy message set (magic 0 or 1) is always decompressed into the window as a whole.
+// windowCost returns how large RecordsBuffer.window can grow for records that decompress to size bytes. If skim is set, the caller needs no
+// keys or values, so large records are skipped and the window does not grow. A legacy message set (magic 0 or 1) is always decompressed
+// into the window as a whole.
 func windowCost(h *RecordBatch, skim bool, size int) int {
 	if h.Codec() == CodecNone {
 		return 0
@@ -123,9 +125,9 @@ func (u CodecUser) walk(b []byte, h *RecordBatch, maxRecordBytes int, skim bool,
 	})
 }
 
-// Keep reserves size bytes in u.Pool for a batch that the caller is about to hold in memory, and that no other pool counts. It waits
-// until the pool has room. The bytes stay reserved until the caller calls release. Until then, the caller may wait for a disk and may
-// walk the batch; see [limit.WorkPool.AddKept].
+// Keep reserves size bytes in u.Pool, and waits until the pool has room for them. It is for a batch that the caller is about to hold in
+// memory, if no other pool counts that batch. The bytes stay reserved until the caller calls release. During that time the caller may wait
+// for a disk, and may call [CodecUser.WalkRecords]. It must not call Keep again; see [limit.WorkPool.AddKept].
 func (u CodecUser) Keep(size int) (release func()) {
 	if size <= maxUncountedBytes {
 		return func() {}

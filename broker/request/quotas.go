@@ -45,8 +45,8 @@ func Throttle(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle
 // pipelined request, such as Produce, lets the next request start earlier, so it calls ThrottleMs when it begins to wait.
 func ThrottleMs(r *network.Request) int32 {
 	if !r.Exempt && (r.Key != protocol.KeyFetch || r.Throttle == 0) {
-		// Charging 0 looks up the throttle time for the request time that the client has used so far. As in Apache Kafka, this is skipped
-		// for a fetch that is already throttled for its bytes.
+		// The client may be over its request-time quota because of earlier requests. A charge of 0 adds no usage, but sets the throttle
+		// time in that case. As in Apache Kafka, this is skipped for a fetch that is already throttled for its bytes.
 		ChargeQuota(r, quota.Request, 0)
 	}
 	if r.Throttle > 0 {
@@ -94,9 +94,9 @@ func RefundMutations(r *network.Request, partitions int) {
 	r.Throttle = c.Usage.Record(c.Context.Quotas, quota.ControllerMutation, r.Session.Principal.Name, r.ClientID, -float64(partitions), time.Now())
 }
 
-// MayCreate charges the partitions of a topic that a request creates as a side effect to the client's controller_mutation_rate quota. If
-// the client is over the quota, it charges nothing and reports false. As in Apache Kafka, the client is not throttled then; it will ask
-// for the topic again later.
+// MayCreate reports whether a request may create a topic automatically, as a Metadata request does. If so, it charges the topic's
+// partitions to the client's controller_mutation_rate quota. If the client is over that quota, MayCreate charges nothing and returns false.
+// As in Apache Kafka, the client is not throttled then; it will ask for the topic again later.
 func MayCreate(r *network.Request, partitions int) bool {
 	c := ClientOf(r)
 	if !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {

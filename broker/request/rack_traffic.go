@@ -132,8 +132,9 @@ func (m *RackMeter) count(peer *rackPeer, kind TrafficKind, bytes int) {
 		traffic.Unknown.Add(int64(bytes))
 		return
 	}
-	// A consumer sends its client.rack only in Fetch requests. Its other connections, such as the one to its coordinator, may get another
-	// rack from their address, which must not overwrite the stated one.
+	// Record the client's rack for the reports on client activity, but not from control requests. A consumer sends its client.rack only in
+	// Fetch requests. On its other connections, such as the one to its coordinator, the rack is looked up by address. That rack may differ,
+	// and must not overwrite the client.rack.
 	if kind != ControlTraffic {
 		m.activity.NoteRack(&peer.rack)
 	}

@@ -9,7 +9,7 @@ import (
 // List is a stack of idle objects. As in a sync.Pool, an object that stays idle for two garbage collections is freed. The zero
 // value is ready for use. A List must not be copied.
 type List[T any] struct {
-	mu      sync.Mutex        // a leaf
+	mu      sync.Mutex        // no other lock is taken while it is held
 	recent  []T               // the objects that were put since the last garbage collection
 	older   weak.Pointer[[]T] // the objects that were put before it; the next collection frees them
 	isAging bool              // a call of age is scheduled for after the next collection

@@ -2,8 +2,8 @@ package limit
 
 import "github.com/barnabas-broker/barnabas/internal/base/mempool"
 
-// Priority says how much harm a rejection would do, and so how much memory a client may take. Its value is the number of eighths
-// that [Share] grants.
+// Priority says how much harm it would do to reject a client's request for memory. The higher the priority, the more memory the client may
+// take: with the value 6, [Share] grants it 6/8 of the memory that other clients are not using.
 type Priority int64
 
 // The priorities. A client that has used up its share at one of them still has room at the next.

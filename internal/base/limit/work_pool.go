@@ -114,8 +114,8 @@ func (p *WorkPool) Acquire(w Work) Lease {
 }
 
 // classOf returns the class of the work. Work that needs more than half of the pool is large even if its input is small, as with the
-// highest compression level of zstd. Each class may always run one piece of work, so otherwise all three classes could exceed the pool at
-// the same time.
+// highest compression level of zstd. The reason is that each class may always run one piece of work, whatever memory it needs. If such work
+// could be in any class, three pieces of it could run at once, far beyond the size of the pool.
 func (p *WorkPool) classOf(w Work) int {
 	switch {
 	case w.InputBytes > mediumInputBytes, w.Bytes > p.memory.Max()/2:
@@ -215,9 +215,11 @@ func (l Lease) Release() {
 	l.pool.startWaitingLocked()
 }
 
-// AddKept counts the bytes of a result that stays in memory after its work has ended. The holder calls AddKept with the negative number
-// when it frees the result. Until then, the holder may wait for a disk or a lock. It must not acquire a lease with KeepsResult, because
-// that could wait for the holder's own result to be freed.
+// AddKept counts the bytes of a result that stays in memory after its work has ended. When the caller frees the result, it must call
+// AddKept again with -bytes.
+//
+// While the caller holds the result, it may wait for a disk or a lock. But it must not call Acquire with KeepsResult set: Acquire could
+// wait until the caller's own result is freed, which would be a deadlock.
 func (p *WorkPool) AddKept(bytes int64) {
 	if p == nil || bytes == 0 {
 		return

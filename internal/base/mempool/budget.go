@@ -8,17 +8,18 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
-// unlimited is more than any machine has, and low enough that its product with a size of the table does not overflow.
+// unlimited stands for no limit. It is more bytes than any machine has, but small enough to be multiplied by the sizes in table.go without
+// an overflow.
 const unlimited = 1 << 50
 
-// Budget is the memory of one node. It is safe for concurrent use. A nil Budget is for a component that runs without a node: each of
-// its accounts is alone in the memory of the process.
+// Budget is the memory of one node. It is safe for concurrent use. A component that runs without a node may use a nil Budget. Each account
+// then gets a new budget of its own, with the memory limit of the process.
 type Budget struct {
 	limitBytes   int64
 	all, lasting area // lasting is a part of all
 	single       [singleCount]*Account
 
-	mu     sync.Mutex // a leaf
+	mu     sync.Mutex // no other lock is taken while it is held
 	opened [poolCount][]*Account
 	onTick []func()
 }
@@ -26,7 +27,8 @@ type Budget struct {
 // area is an amount of memory that several accounts share.
 type area struct {
 	sizeBytes int64
-	taken     atomic.Int64 // Invariant: the sum, over its accounts, of the larger of the account's count and its reserve
+	// taken is the sum of the bytes that the accounts take. Each account takes its count or its reserve, whichever is larger.
+	taken atomic.Int64
 }
 
 // New returns the budget for a memory limit. 0 means the limit of the process.
@@ -53,11 +55,12 @@ func (b *Budget) orNew() *Budget {
 	return b
 }
 
-// Account returns the account of a pool that has only one: a pool from Metadata to Segments.
+// Account returns the single account of pool p, which all users of the pool share. Only the pools from [Metadata] to [Segments] have such
+// an account. For the other pools, use [Budget.Open].
 func (b *Budget) Account(p Pool) *Account { return b.orNew().single[p] }
 
-// Open returns a new account in a pool in which each user has its own. The account's reserve is set aside for the life of the
-// budget.
+// Open returns a new account in pool p. It is for the pools in which each user has its own account. An account cannot be closed, so its
+// reserve stays set aside for the life of the budget.
 func (b *Budget) Open(p Pool) *Account {
 	b = b.orNew()
 	row := table[p]

@@ -1,7 +1,7 @@
-// Package mempool divides the memory limit of a node among pools, one for each purpose, such as incoming requests or producer
-// ids. table.go lists them. The code that uses a pool has an [Account] in the node's [Budget]. The account allocates nothing: its
-// user counts its live heap there, without a safety margin, and asks the account for its current limit. Package limit divides a
-// pool further among clients.
+// Package mempool divides the memory limit of a node among pools, one for each purpose, such as incoming requests or producer ids. table.go
+// lists them. The code that uses a pool has an [Account] in the node's [Budget]. An account is only a counter, and allocates nothing. The
+// code adds the bytes that it has in use, without a safety margin, and asks the account how many it may use at the moment. Package limit
+// divides a pool further among clients.
 //
 // A fixed base and the headroom for the garbage collector are subtracted from the memory limit first. The rest goes to four
 // classes of pools, in this order:

@@ -48,9 +48,10 @@ func Compile(expression string) (*Pattern, error) {
 // HeapBytes returns an upper bound on the memory that the pattern takes.
 func (p *Pattern) HeapBytes() int64 { return p.heapBytes }
 
-// programBytes counts each class of characters once, because the instructions of a repetition share it.
+// programBytes estimates the memory of a compiled expression. In [a-z]{100}, all 100 instructions share one list of characters, so each
+// such list is counted only once.
 func programBytes(prog *syntax.Prog) int64 {
-	const instructionBytes, nodeBytes, runeBytes = 48, 128, 5 // a short class is a part of its node in the syntax tree
+	const instructionBytes, nodeBytes, runeBytes = 48, 128, 5 // a short list of characters is stored inside its syntax node, and keeps that node alive
 	bytes := nodeBytes + cap(prog.Inst)*instructionBytes
 	seen := map[*rune]bool{}
 	for i := range prog.Inst {
@@ -167,7 +168,8 @@ func (s *stateSet) add(pc uint32) bool {
 	return true
 }
 
-// estimateInstructions is about how many instructions an expression becomes. The parser rejects repetitions that multiply to more than 1000.
+// estimateInstructions returns about how many instructions an expression is compiled to. The result cannot overflow, because the parser
+// rejects nested repetitions whose counts multiply to more than 1000.
 func estimateInstructions(e *syntax.Regexp) int {
 	n := 1
 	switch e.Op {

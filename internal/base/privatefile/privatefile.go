@@ -15,10 +15,11 @@ import (
 
 // Options change how [Replace] writes a file.
 type Options struct {
-	// Like, if not nil, is a file whose owner, group and mode the new file gets. It needs the real file system.
+	// Like describes an existing file. If Like is not nil, the new file gets the same owner, group and mode. That works only on the
+	// operating system's file system.
 	Like fs.FileInfo
-	// Concurrent says that no lock keeps other processes from replacing the file at the same time. The temporary file then
-	// has a random name. Otherwise its name is fixed, so that the next call removes what a killed process has left.
+	// Concurrent must be set if other processes may replace the same file at the same time. The temporary file then gets a random name.
+	// Otherwise its name is fixed, so that the next call can remove a temporary file that a killed process has left behind.
 	Concurrent bool
 	// NoSync skips the syncs of the file and its directory. A power cut can then leave an incomplete file.
 	NoSync bool

@@ -8,8 +8,8 @@ import (
 	"fmt"
 )
 
-// The headers that can name the schema of a record's key and of its value. As for Confluent's deserializers, the last such
-// header counts, and the start of the data only if there is none.
+// The headers that can name the schema of a record's key and of its value. If a record repeats such a header, the last one counts. If it
+// has no such header, the schema id is at the start of the key or value. Confluent's deserializers follow the same rules.
 const (
 	KeyHeader   = "__key_schema_id"
 	ValueHeader = "__value_schema_id"

@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
-// Operations times operations that may hang. It takes a lock for each, so it is not for the path of records. The zero value is
-// ready for use.
+// Operations times operations that may hang. It takes a lock for each operation, so it is too slow to time each append or fetch. The zero
+// value is ready for use.
 type Operations struct {
 	mu    sync.Mutex
 	began []time.Time // of the running operations, the oldest first
@@ -50,7 +50,8 @@ func (o *Operations) Oldest() time.Duration {
 // ShortestDelay is the shortest delay that [Delays] counts. A busy but healthy machine has shorter ones all the time.
 const ShortestDelay = 250 * time.Millisecond
 
-// Delays keeps the recent delays of one activity, which must not overlap. Window has to be set before the first use.
+// Delays remembers when one activity was delayed during the last Window. The delays must not overlap each other. Window must be set before
+// the first use.
 type Delays struct {
 	Window time.Duration
 
@@ -87,14 +88,16 @@ func (d *Delays) Percent(now time.Time) int32 {
 	return int32(100 * sum / d.Window)
 }
 
-// WatchPauses misses as much of a pause as it sleeps. Only repeated pauses matter, so it wakes less often while it has seen none.
+// WatchPauses sleeps for one of these intervals, and notices a pause by waking up late. It cannot see the part of a pause that falls into
+// the planned sleep, so a shorter interval measures more exactly. But only repeated pauses matter, so it uses the longer interval until it
+// has seen a pause.
 const (
 	pauseCheckInterval      = 250 * time.Millisecond
 	quietPauseCheckInterval = 500 * time.Millisecond
 )
 
-// WatchPauses adds each time in which this process was not run to pauses, until ctx ends. A timer that is late because the
-// process itself keeps the CPUs busy is no pause.
+// WatchPauses detects the periods in which the operating system did not run this process, and adds them to pauses. It returns when ctx
+// ends. Its timer can also be late because the process itself keeps the CPUs busy; that does not count as a pause.
 func WatchPauses(ctx context.Context, pauses *Delays) {
 	timer := time.NewTimer(pauseCheckInterval)
 	defer timer.Stop()

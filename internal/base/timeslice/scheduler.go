@@ -14,8 +14,8 @@ const (
 	pollInterval = 200 * time.Microsecond
 	// maxLength is the time after which Go preempts a goroutine anyway.
 	maxLength = 10 * time.Millisecond
-	// maxCredit limits how long busy work may run without polls after a long wait, see Scheduler.wait. The wait may have been
-	// long only because the whole process was paused.
+	// After other requests have run for some time, busy goroutines may run equally long without a poll; see Scheduler.wait. maxCredit
+	// limits that time. Otherwise a long pause of the whole process would be followed by an equally long time without polls.
 	maxCredit = 100 * time.Millisecond
 )
 

@@ -68,9 +68,9 @@ func (s *Slice) Pause() {
 	}
 }
 
-// Resume ends a [Slice.Pause] in which size bytes were read. If the operation took so long that it must have waited, a new slice
-// begins. Otherwise its time counts as work, and Resume acts like [Slice.Yield]. So the connection of a client that waits for
-// each response before it sends the next request does not have to queue.
+// Resume ends a [Slice.Pause] in which size bytes were read. If the operation took so long that it must have waited, a new slice begins.
+// Otherwise its time counts as work, and Resume acts like [Slice.Yield]. For example, if a client waits for each response before it sends
+// the next request, each read from its connection begins a new slice. So that connection does not have to join the scheduler's queue.
 func (s *Slice) Resume(size int) {
 	if s.scheduler == nil {
 		return
