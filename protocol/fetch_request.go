@@ -103,7 +103,8 @@ func (r *FetchRequest) Decode(version int16, body []byte, memoryMax int) (err er
 		r.reset(version)
 		return fmt.Errorf("decode Fetch v%d request at byte %d: %w", version, at, err)
 	}
-	// Give each topic its partitions only now, because the shared slices may have moved while they grew.
+	// Give each topic its part of r.partitions or r.forgotten only now, because each append during the decoding may have moved those
+	// slices.
 	partitions := r.partitions
 	for i := range r.Topics {
 		t := &r.Topics[i]

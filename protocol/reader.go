@@ -258,8 +258,8 @@ func (r *Reader) SkipTags() {
 	}
 }
 
-// checkTagConsumed fails if a tagged field's Reader has failed, or has unread bytes: then the field's size and content
-// disagree.
+// checkTagConsumed is called after a tagged field has been read from value. It makes r fail if value has failed or still has unread
+// bytes, because the field's declared size then does not match its content.
 func (r *Reader) checkTagConsumed(value *Reader) {
 	if value.err != nil {
 		r.fail(value.err)

@@ -25,16 +25,17 @@ type Record struct {
 	Timestamp int64 // the batch's max timestamp if its type is LogAppendTime; -1 for magic 0
 	Key       []byte
 	Value     []byte // nil is null, a tombstone
-	// Headers is input to AppendBatch and is set by ReadRecords. After WalkRecords, use AppendHeaders instead.
+	// Headers is read by AppendBatch and filled by ReadRecords. WalkRecords does not fill it: its callback must call AppendHeaders to
+	// get the headers.
 	Headers    []Header
 	Sequence   int32 // -1 without a producer id
-	Magic      int8  // in a malformed legacy set, this may differ from the wrapper message's magic
+	Magic      int8  // in a malformed legacy message set, it may differ from the magic of the enclosing compressed message
 	Attributes int8  // unused in magic 2
 	SizeBytes  int32 // uncompressed size in the batch, including the length field
 
-	// rawHeaders is the validated header section as it is encoded in the batch, including the count; nil if there are no
-	// headers. A header can be two bytes when encoded but takes 48 as a Header, so a small compressed batch could take
-	// gigabytes if WalkRecords always built the Headers.
+	// rawHeaders holds the record's headers as they are encoded in the batch, including their count. It has been validated, and is nil
+	// if there are no headers. WalkRecords does not decode it into Headers, because a header of two bytes takes 48 bytes as a Header. A
+	// small compressed batch could then take gigabytes.
 	rawHeaders []byte
 }
 
@@ -64,8 +65,8 @@ const DefaultMaxDecompressedBytes = 100 << 20
 // compressed batch. It is also Kafka's default.
 const MaxDecompressedRecordBytes = 1<<31 - 9
 
-// Errors of walking records. A producer gets INVALID_RECORD for them, except for ErrDecompress, which is
-// UNKNOWN_SERVER_ERROR as in Apache Kafka, and ErrDecompressedSize, which is MESSAGE_TOO_LARGE.
+// The errors of [WalkRecords]. A producer gets UNKNOWN_SERVER_ERROR for ErrDecompress, as in Apache Kafka, and MESSAGE_TOO_LARGE for
+// ErrDecompressedSize. It gets INVALID_RECORD for the other errors.
 var (
 	ErrRecord           = errors.New("record is malformed")
 	ErrDecompress       = errors.New("records cannot be decompressed")
@@ -75,9 +76,9 @@ var (
 	ErrDecompressedRecord = errors.New("a record is larger than max.decompressed.message.bytes when decompressed")
 )
 
-// RecordsBuffer is the memory needed for a walk, that is, an iteration over the records of a batch. It holds the one Record
-// that callbacks see, and a window of decompressed bytes. The zero value is ready to use. One goroutine at a time may use
-// it. If the buffer is reused, a walk allocates nothing.
+// RecordsBuffer is the memory needed for a walk, that is, an iteration over the records of a batch. It holds the Record that is passed
+// to callbacks, and the window: a buffer with the part of a compressed batch that is currently decompressed. The zero value is ready to
+// use. One goroutine at a time may use it. If the buffer is reused, a walk allocates nothing.
 type RecordsBuffer struct {
 	// MaxDecompressedBytes bounds the decompressed size of one batch; 0 means
 	// DefaultMaxDecompressedBytes.
@@ -90,7 +91,8 @@ type RecordsBuffer struct {
 	spare  [1]byte
 	reader recordReader
 
-	// These fields are used by runBounded, which first tries a walk with the memory for the likely size of the records.
+	// runBounded reserves memory for an estimated size of the decompressed records, and limits the walk to that size. If the estimate
+	// was too low, it repeats the walk with a higher limit. These fields describe its current attempt.
 	attemptBytes int  // the limit of the current attempt; if not 0, it replaces MaxDecompressedBytes
 	isCut        bool // the decompressed records have exceeded the limit, so the walk was cut short
 }
@@ -171,9 +173,11 @@ type recordReader struct {
 	legacy legacyReader     // for magic 0 and 1
 }
 
-// beginWalk starts a walk. If skim is true, the caller needs no keys, values or headers. A compressed record that is larger than
-// the window is then skipped instead of loaded, so the window never grows. Such a record has no value and no headers, and its Key
-// only shows whether the key is null.
+// beginWalk starts a walk.
+//
+// If skim is true, the caller needs no keys, values or headers. The walk then skips the content of a compressed record that is larger
+// than the window, so that the window never grows. For a skipped record, Value is nil and there are no headers. Key is nil if the key
+// is null, and empty otherwise.
 func (buf *RecordsBuffer) beginWalk(b []byte, h *RecordBatch, skim bool) error {
 	r := &buf.reader
 	*r = recordReader{header: *h, skim: skim}
@@ -310,8 +314,9 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	} else {
 		size, n = multiByteUvarint(b)
 	}
-	// The varints are not zigzag-decoded here: the lowest bit is the sign, and the other bits are a non-negative value. So an odd
-	// size is negative, and an odd key or value length below means null.
+	// The lengths in this function stay zigzag-encoded: the lowest bit is the sign, and a length that is not negative is in the other
+	// bits. So an odd number stands for a negative length. That is invalid for the record's size, and means null for the key and the
+	// value.
 	if n == 0 || size&1 != 0 || size < 2 {
 		return 0, errRecordSize
 	}

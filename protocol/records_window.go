@@ -47,8 +47,8 @@ func (buf *RecordsBuffer) ensureAvailable(n int) error {
 	have := copy(buf.window, r.rest)
 	for have < n {
 		if have == len(buf.window) {
-			// The record does not fit. Grow the window up to eightfold, because each step leaves the old window as garbage. Do
-			// not jump to n at once: n comes from the record's length field, which may be false.
+			// The record does not fit. Do not grow the window to n at once, because n comes from the record's length field, which may
+			// be false. But take large steps, of up to eight times the size, because each step leaves the old window as garbage.
 			size := min(max(n, 2*have), 8*have, max(buf.maxDecompressed(), have)+1)
 			larger := append(freelist.GetBytes(size), buf.window...)[:size]
 			freelist.PutBytes(buf.window)
@@ -76,8 +76,9 @@ func (buf *RecordsBuffer) decompressError(err error) error {
 	return fmt.Errorf("%w: %w", ErrDecompress, err)
 }
 
-// skipLargeRecord skips a record that is larger than the window. The record's length field is n bytes long, and size is its value.
-// skipLargeRecord sets only the fields that RecordsBuffer.resolveDeltas sets, and whether the key is null.
+// skipLargeRecord skips a record that is larger than the window. The record begins with a length field, which takes n bytes and holds
+// the value size. In buf.record, skipLargeRecord sets the offset, the timestamp and the other numbers, but no value and no headers. Key
+// only shows whether the key is null.
 func (buf *RecordsBuffer) skipLargeRecord(n, size int) error {
 	rec := &buf.record
 	buf.reader.rest = buf.reader.rest[n:]

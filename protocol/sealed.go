@@ -15,7 +15,8 @@ import (
 //	original codec     1   in bits 0-2; the other bits are the version of this format, 0
 //	box                    the encrypted records of any other batch, see package internal/base/keys
 //
-// The box also authenticates all bytes before it. For that purpose the CRC field is replaced by the partition number.
+// The box also authenticates all bytes of the batch that precede it. While the box is sealed or opened, the CRC field among those bytes
+// holds the partition number, so the batch cannot be opened as part of another partition.
 const CodecSealed Codec = 7
 
 // SealOverhead is how many bytes a batch grows when it is sealed.
@@ -68,8 +69,8 @@ func SplitSealed(batch []byte) (context, box []byte) {
 	return batch[:at], batch[at:]
 }
 
-// AppendOpened decrypts a sealed batch, and appends the batch that [AppendSealed] was given to dst. It overwrites the sealed
-// batch, which may lie in the free capacity of dst. It does not check the CRC. After an error it has appended nothing.
+// AppendOpened reverses [AppendSealed]: it decrypts a sealed batch, and appends the original batch to dst. It overwrites the bytes of
+// sealed, which may lie in the free capacity of dst. It does not check the CRC. After an error it has appended nothing.
 func AppendOpened(dst, sealed []byte, partition int32, c Cipher) ([]byte, error) {
 	context, box := SplitSealed(sealed)
 	if box == nil {

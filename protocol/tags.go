@@ -9,15 +9,16 @@ const (
 	// TagPasswordRule is in the response to DescribeUserScramCredentials for auth.PasswordRuleUser. It is one byte with the
 	// minimum length of passwords.
 	TagPasswordRule = 10_000
-	// TagListener is in the DefaultPrincipalData of an Envelope. It is a string with the listener at which the represented
-	// client has logged in.
+	// TagListener is in an Envelope request, with which a broker forwards a client's request. It is a string in the
+	// DefaultPrincipalData, and names the listener at which that client has logged in.
 	TagListener = 10_000
 	// TagCertificate follows TagListener if that client has sent a certificate. It is two strings: the issuer and the serial
 	// number.
 	TagCertificate = 10_001
-	// TagProducers is in the partitions of ListOffsets. A follower that begins its log at the leader's local start offset sends
-	// it empty. The response carries a snapshot of the producers whose batches lie below that offset. This happens only for
-	// tiered partitions, which only Barnabas brokers host.
+	// TagProducers is in the partitions of ListOffsets. It is only for tiered partitions, which only Barnabas brokers host. A new
+	// follower of such a partition begins its log at the leader's local start offset, so it never sees the producers of earlier
+	// batches. It therefore sends the tag, empty, when it asks for that offset. In the response, the tag holds a snapshot of those
+	// producers.
 	TagProducers = 10_000
 	// TagUnconfirmed is in the partitions of a ListOffsets request, or in all groups of an OffsetFetch request, and is empty. It
 	// says that the client only displays a lag. A slightly outdated offset does no harm then, so the broker responds without
@@ -28,26 +29,31 @@ const (
 	// the tag repeats it in the response. The field LeaderEpoch then holds the leader epoch that the witness knows, and EndOffset
 	// holds the leader's broker id, or -1.
 	TagWitness = 10_000
-	// TagLeaderEpoch is in the topics of WriteTxnMarkers. It is an int32: the only leader epoch in which the marker may be
-	// written. If a leader is replaced, the coordinator does not wait for its response. That broker may lead again by the time it
-	// handles the old request. Without the tag, a marker of the old transaction protocol would then end the producer's next
-	// transaction.
-	TagLeaderEpoch = 10_000
-	// TagTopicID follows TagLeaderEpoch, and holds the topic id. If the topic was deleted and another one has its name, that
-	// topic rejects the marker. The coordinator then keeps the marker, in case the deleted topic is undeleted.
-	TagTopicID = 10_001
-	// TagOncePerEpoch is in the partitions of InitializeShareGroupState, and is empty. It says that a state that already has the
-	// request's epoch must not be initialized again. The request may be late, or may come from a replaced group coordinator.
-	TagOncePerEpoch = 10_000
-	// TagStopRequest marks an AlterPartition request without partitions as the question whether its broker may stop. In the
-	// response it holds the reason to wait, and is empty if the broker may stop.
+	// TagLeaderEpoch is in the topics of WriteTxnMarkers. It is an int32: the only leader epoch in which the marker may be written.
 	//
-	// Kafka has no request for this question, and a controller that does not know it would take a ControlledShutdown request
-	// for the shutdown itself. An earlier version of Barnabas skips the tag, changes nothing, and responds without it.
+	// If a partition's leader is replaced, the transaction coordinator stops waiting for the response of the former leader. The former
+	// leader may handle the request much later, when it leads again. Without the tag, it would write the marker. Under the old
+	// transaction protocol, that late marker would end the producer's next transaction.
+	TagLeaderEpoch = 10_000
+	// TagTopicID follows TagLeaderEpoch, and holds the topic id. If the topic was deleted and a new topic has the same name, the new
+	// topic's leader rejects the marker. The coordinator then keeps the marker, in case the deleted topic is undeleted.
+	TagTopicID = 10_001
+	// TagOncePerEpoch is in the partitions of InitializeShareGroupState, and is empty. It tells the share coordinator to leave a
+	// partition's state unchanged if that state already has the request's epoch. Otherwise a late request, or a request from a replaced
+	// group coordinator, would reset the state.
+	TagOncePerEpoch = 10_000
+	// TagStopRequest is in an AlterPartition request without partitions. With it, a broker asks the controller whether it may stop. In
+	// the response, the tag is empty if the broker may stop, and otherwise holds the reason to wait.
+	//
+	// Kafka has no request for this question. A tag in ControlledShutdown would be unsafe: a controller that does not know the tag
+	// would begin the shutdown. With AlterPartition, such a controller changes nothing, and responds without the tag.
 	TagStopRequest = 10_000
-	// TagCreateTopics is in an AlterPartition request without partitions, in a closed cluster on ZooKeeper. It has topics for
-	// the controller to create, and in the response their results, both as JSON. A CreateTopics request would need more
-	// permissions than brokers have, and would be audited and charged to a quota a second time.
+	// TagCreateTopics is in an AlterPartition request without partitions. With it, a broker asks the controller to create topics. The
+	// request's tag holds the topics and the response's tag holds the results, both as JSON. It is used only in a cluster on ZooKeeper
+	// that is closed to Apache Kafka brokers.
+	//
+	// The broker does not send CreateTopics instead, because brokers lack the permissions for it. Also, the client's request would be
+	// audited and charged to a quota a second time.
 	TagCreateTopics = 10_001
 )
 

@@ -45,9 +45,11 @@ const CodecProducer Codec = -1
 
 // ValidateResult holds the bytes to append and what validation has learned about them.
 type ValidateResult struct {
-	// Batches holds the bytes to append. They are either the input, patched in place and cut after its last whole batch, or
-	// a rewritten copy, which is valid until the next call of the Validator. Except for OriginReplica it is one magic 2
-	// batch. It is empty if the input held no whole batch, which Produce allows below version 3.
+	// Batches holds the bytes to append. Usually this is the input, patched in place and cut after its last whole batch. If Rewritten
+	// is true, it is a copy, which is valid until the next call of the Validator.
+	//
+	// It is one magic 2 batch, with two exceptions. For OriginReplica, it can be any number of batches. And it is empty if the input
+	// held no whole batch, which Produce allows below version 3.
 	Batches   []byte
 	Rewritten bool
 	Header    RecordBatch // header of the batch in Batches (of the last one, for OriginReplica)
@@ -243,8 +245,8 @@ func (v *Validator) rewrite(b []byte, set *batchSet, s *ValidateSettings, r *Val
 			v.Release()
 			return err
 		}
-		// When this function returns, the pool stops counting the memory of the work. But the new batch stays in memory until it
-		// is written, and can be far larger than the request, whose memory is counted elsewhere. So count a large batch until
+		// The pool counts the memory that runBounded has reserved only until this function returns. But the new batch stays in memory
+		// until it is written, and it can be far larger than the request. So if the batch is large, keep it counted in the pool until
 		// Release.
 		if freelist.Capacity(out) > maxUncountedBytes {
 			v.outPool, v.keptBytes = s.Codecs.Pool, int64(cap(v.out))
@@ -315,8 +317,10 @@ func (v *Validator) checkRecords(b []byte, h *RecordBatch, s *ValidateSettings, 
 	return v.errs.err()
 }
 
-// checkTimestamp checks one record's timestamp against the topic's rules. If the topic uses CreateTime and a batch claims
-// LogAppendTime, the batch's max timestamp is checked like any other timestamp, and the flag is cleared later.
+// checkTimestamp checks one record's timestamp against the topic's rules.
+//
+// A producer may mark its batch as LogAppendTime although the topic uses CreateTime. Each record then has the batch's max timestamp,
+// which is checked like any other timestamp. The mark is removed before the batch is stored.
 func checkTimestamp(h *RecordBatch, timestamp, offset int64, s *ValidateSettings) (ErrorCode, string) {
 	if s.TimestampType == CreateTime && timestamp != -1 {
 		// As in Apache, the difference may wrap for absurd timestamps.

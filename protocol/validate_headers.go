@@ -5,9 +5,9 @@ import (
 	"io"
 )
 
-// ShapeError reports that a partition's records have a form that this version of the Produce request does not allow, for example
-// too many batches, or the wrong magic or codec. The broker responds as if it had found the error before it looked up the
-// partition, so the response has no log start offset.
+// ShapeError reports that a partition's records have a form that this version of the Produce request does not allow, for example too
+// many batches, or the wrong magic or codec. The broker treats it as an error of the request and not of the log, so the Produce
+// response has no log start offset.
 type ShapeError struct{ Err *Error }
 
 func (e *ShapeError) Error() string { return e.Err.Error() }

@@ -34,8 +34,8 @@ func (v Versions) Contain(version int16) bool {
 	return version >= int16(v.First) && version < int16(v.End)
 }
 
-// Field is one field of a message or struct. In versions within Tagged it is in the tag section, if it is present. In
-// other versions within Versions it is always on the wire. In all others it does not exist.
+// Field is one field of a message or struct. It exists only in the message versions within Versions. In a version that is also within
+// Tagged, it is an optional field of the tag section. In its other versions, it is always on the wire.
 type Field struct {
 	Name     string // the field's name in Apache Kafka's message definitions
 	Kind     Kind
@@ -59,8 +59,8 @@ type Message struct {
 // Never is the value of Message.Flexible for a message that has no flexible version.
 const Never = 1<<15 - 1
 
-// API is one API key. Min to Max are the versions that Apache Kafka 3.9 or 4.3 serves if unstable versions are not
-// enabled. If there is no such version, Max is below Min.
+// API describes the messages of one API key. Min to Max are the stable versions that Apache Kafka 3.9 or 4.3 serves. If the API has no
+// stable version, Max is below Min.
 type API struct {
 	Key      int16
 	Name     string // as Apache's ApiKeys shows it, e.g. "ListOffsets"
