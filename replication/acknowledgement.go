@@ -13,8 +13,9 @@ type Acknowledgement struct {
 	Offset      int64 // one past the last record
 	Replicated  bool  // the records must be on every in-sync replica, that is, below the high watermark
 	Synced      bool  // the records must be synced to this broker's disk, even if the topic's settings do not require it
-	// IsForLeaderAck is true for acks=1. Such a writer waits for replication only during a hand-over or while the broker has no
-	// lease. It can be released before the records are replicated; see releaseLeaderAcks.
+	// IsForLeaderAck is true for a writer with acks=1. Such a writer waits for replication only while the leadership is being handed
+	// over (see hand_over.go), or while the broker has no lease. It may be acknowledged before its records are replicated after all;
+	// see releaseLeaderAcks.
 	IsForLeaderAck bool
 	// MinDurability overrides the topic's barnabas.durable if it is stricter. It affects only the leader's sync.
 	MinDurability log.Durability
@@ -80,8 +81,8 @@ func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
 		done(protocol.ErrNotLeaderOrFollower)
 		return
 	}
-	// If the next leader epoch has begun since the append, beginEpoch may have released the writers with acks=1 before this
-	// writer was added. Release them again.
+	// If a new leader epoch has begun since the append, a writer with acks=1 may no longer need to wait. beginEpoch releases such
+	// writers, but it may have run before we added this writer. So repeat that step.
 	if a.IsForLeaderAck && !p.LeadsIn(a.LeaderEpoch) {
 		p.releaseLeaderAcks()
 	}

@@ -9,24 +9,25 @@ import (
 const (
 	smallestStep = 256 << 10            // bytes
 	shortestGoal = 2 * time.Millisecond // the lowest target for the duration of a step
-	longestRest  = time.Second / 4      // the most rest that one step earns; a very long step was stalled rather than busy
+	longestRest  = time.Second / 4      // the longest rest after one step, because a very long step has mostly waited and not worked
 	paceWindow   = time.Second          // the period over which copying is compared with the producers' writes
 )
 
 // catchUpPacer spreads the work of a catch-up fetcher, so that clients of both brokers hardly notice it. It does no I/O.
 //
-// A step is one fetch and the appends of its records. A response of 10 MiB occupies a CPU and the network for many milliseconds,
-// and the requests of clients wait behind it. So a paced fetcher takes short steps, and rests after each step for half of the
-// time that it worked. Waiting for the network is not work, so the duration of the fastest step so far is subtracted as an
-// estimate of the round-trip time. Steps grow until they take several round trips, because a distant leader would otherwise be
-// copied slowly.
+// A step is one fetch and the appends of its records. A response of 10 MiB occupies a CPU and the network for many milliseconds, and
+// the requests of clients wait behind it. So a paced fetcher takes short steps, and rests after each step for half of the time that it
+// worked.
 //
-// Producers may write so fast that a paced replica would never catch up. While they write more than a third of what the
-// fetcher copies, it runs at full speed.
+// The round trip to the leader does not count as work. The pacer estimates it as the duration of the fastest step so far. Steps grow
+// until they take several round trips, because copying from a distant leader would otherwise be slow.
+//
+// Producers may write so fast that a paced replica would never catch up. So the fetcher runs at full speed while they write more than a
+// third as much as it copies.
 type catchUpPacer struct {
 	step    int64         // bytes to ask for; 0 means smallestStep
 	fastest time.Duration // duration of the fastest step so far
-	restDue time.Duration // rest that is due; negative after a timer that fired late
+	restDue time.Duration // how long the fetcher has yet to rest; negative if the last rest took too long
 
 	began           time.Time // start of the current paceWindow
 	copied, written int64     // offsets that this fetcher has copied, and that the leader has committed, in this window

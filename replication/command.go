@@ -88,8 +88,9 @@ func CommandsFor(asked []metadata.ReplicaCommand, brokerID int32) []Command {
 	return commands
 }
 
-// isOfSameTopic reports whether applyToTopic can apply two commands together. Name and id are not enough: one metadata change can
-// delete a topic and undelete it again, and the deletion must be finished first.
+// isOfSameTopic reports whether applyToTopic can apply two commands together. It also compares KeepsFiles, because one metadata change
+// can delete a topic and undelete it again. The commands for both have the same name and id, but the deletion must be finished before
+// the undelete begins.
 func (c *Command) isOfSameTopic(other *Command) bool {
 	return c.Topic == other.Topic && c.TopicID == other.TopicID && c.KeepsFiles == other.KeepsFiles
 }

@@ -6,7 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// commitList holds the writers that wait, in one leadership, for the high watermark to reach an offset.
+// commitList holds the writers that wait for the high watermark to reach an offset. They all belong to one leadership: a series of
+// leader epochs in which this broker leads without interruption (see [Partition]).
 type commitList struct {
 	count       atomic.Int32 // len(waiting), for readers that do not hold mu
 	mu          sync.Mutex

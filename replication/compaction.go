@@ -97,8 +97,8 @@ func (m *Manager) localLimit(p *Partition) (limit log.RemovalLimit, others []int
 			return log.RemovalLimit{Replica: id}, nil
 		}
 	}
-	// This replica must have compacted beyond the tombstone too. Otherwise one pass of the cleaner could remove both a value and
-	// its tombstone, after a new replica has copied the value but before it has copied the tombstone.
+	// A tombstone may be removed only after an earlier pass of the cleaner has removed the values that it deletes. Otherwise one pass
+	// could remove both a value and its tombstone. A new replica that has just copied the value would then never get the tombstone.
 	limit.Offset = min(l.CompactionBounds().CleanBelow, l.HighWatermark())
 	return limit, others
 }
@@ -120,8 +120,8 @@ func (m *Manager) compactedOffsetsOf(ctx context.Context, broker int32, queries 
 	}
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
-		// Apache Kafka does not report how far it has compacted. If its replica is in the ISR, it has at least received the
-		// tombstones and markers, so it sets no limit.
+		// The broker is Apache Kafka, which does not report how far it has compacted. If its replica is in the ISR, that replica has at
+		// least received the tombstones and markers, so we let the cleaner remove them.
 		for i, q := range queries {
 			if q.partition.isInSync(broker) {
 				offsets[i] = math.MaxInt64

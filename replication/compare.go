@@ -9,11 +9,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A log without leader epochs, which means one in an old message format, does not show where it diverges from the log of a
-// new leader. Both logs contain all committed records. But a follower's high watermark lags behind the leader's, and after a
-// crash it can be seconds old. Apache Kafka truncates a follower's log to its high watermark at once. If the leader then
-// dies before the follower has fetched the truncated records again, committed records can be lost. So this follower keeps
-// its log, fetches the records above its high watermark, compares them with its own, and removes only what differs.
+// A follower normally uses leader epochs to find where its log diverges from a new leader's log. A log in an old message format has no
+// leader epochs. Only its records below the high watermark are certain to match, so Apache Kafka truncates such a log to its high
+// watermark.
+//
+// That can lose committed records. A follower's high watermark lags behind the leader's, and after a crash it can be seconds old. So
+// the truncation can remove committed records, and the leader may die before the follower has fetched them again.
+//
+// A Barnabas follower therefore keeps its log. It fetches the records above its high watermark, compares them with its own records, and
+// truncates only at the first difference.
 
 // comparisonStartOffset returns the offset at which to start comparing the log with a new leader's log, or -1 if no comparison is
 // needed.
@@ -54,7 +58,7 @@ func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, fe
 	next := *fetched
 	next.RecordBatches = rest
 	if len(rest) > 0 && p.needsSourceCheck(&next, f.manager.opts.Now) {
-		next.RecordBatches = nil // the next fetch brings them again, and gets the check
+		next.RecordBatches = nil // fetch them again, so that handleResponse does the source check (see recopy.go) first
 		f.session.resendPartition(f.session.keyOf(p.Partition))
 	}
 	if p.compared >= 0 {

@@ -18,8 +18,8 @@ import (
 // offset, the client would miss committed records. So the leader first proves that it still leads. This file has the logic of
 // that proof, without I/O. See also docs/decisions/0018-confirmed-leadership.md.
 //
-// Invariant: a response counts for a Confirmation only if its request was built after the moment of that Confirmation. An earlier
-// response could predate the election of a successor.
+// Invariant: a Confirmation proves the leadership at one moment, and uses only the responses to requests that were built after that
+// moment. A response to an earlier request could have been sent just before a successor was elected.
 
 // StoreWitness is the pseudo broker id of the metadata store, which is asked in the same way as a witness.
 const StoreWitness int32 = -1
@@ -69,7 +69,8 @@ type confirmations struct {
 	mu      sync.Mutex
 	pending map[int32][]*claim      // the claims that wait for the next request
 	wake    map[int32]chan struct{} // wakes the goroutine that sends the requests
-	// awaitedSince is the time of the oldest request since the witness last responded. There is no entry if no response is due.
+	// awaitedSince says since when a witness has been silent: it is the time of the first request after the witness's last response.
+	// There is no entry if the witness has responded to its last request.
 	awaitedSince map[int32]time.Time
 	roundTrips   map[int32]roundTrip // the last successful request
 }
@@ -84,9 +85,9 @@ type roundTrip struct {
 // replica that has left it may still be an eligible leader replica (KIP-966). The leader does not learn which replicas are
 // eligible, so all followers are witnesses then.
 //
-// If the topic allows unclean elections, the controller can choose any replica. That adds no witnesses, because the operator has
-// put availability first. Otherwise a broker that is down together with the controller would stop the last in-sync replica from
-// serving clients.
+// If the topic allows unclean elections, the controller can also choose a replica outside the ISR. Such replicas are still not
+// witnesses, because the operator has put availability first. If they were, the last in-sync replica could not serve clients while one
+// of them and the controller are both down.
 func (l *leader) witnesses(hasEligibleReplicas bool) (brokers []int32) {
 	mayAllBeEligible := hasEligibleReplicas && len(l.isr) < l.minInSync
 	for i := range l.followers {
@@ -124,9 +125,11 @@ func (m *Manager) BeginConfirmationFor(moment time.Time, partitions ...*Partitio
 	return m.beginConfirmation(moment, partitions, len(partitions) <= maxUrgentPartitions)
 }
 
-// beginConfirmation creates a claim for each partition, and queues the claims for their witnesses. If a witness has been silent
-// for a while, its claims go to the store too. If isUrgent is true, they also go to the store if the store responds faster than
-// the witness. Otherwise the store is spared that load.
+// beginConfirmation creates a claim for each partition, and queues the claims for their witnesses. If a witness has been silent for a
+// while, its claims go to the store too.
+//
+// If isUrgent is true, a witness's claims also go to the store if the store merely responds faster than that witness. Callers pass
+// false for many partitions and for background work, to limit the load on the store.
 func (m *Manager) beginConfirmation(moment time.Time, partitions []*Partition, isUrgent bool) *Confirmation {
 	c := &Confirmation{manager: m, moment: moment, began: m.opts.Now(), byOwner: map[*Partition]*claim{}, done: make(chan struct{})}
 	asked := map[int32][]*claim{}
@@ -172,12 +175,13 @@ func (m *Manager) beginConfirmation(moment time.Time, partitions []*Partition, i
 	return c
 }
 
-// askForSuccessor asks the other replicas which broker leads a partition whose role here is outdated, so that
-// [Partition.Successor] can name that broker. It takes no lock of the partition, because the holder of such a lock may be waiting
-// for a hanging disk.
+// askForSuccessor is called for a partition whose role on this broker may be out of date (see Options.IsOutdated). It asks the other
+// replicas which broker leads, so that [Partition.Successor] can name that broker. It takes no lock of the partition, because the
+// holder of such a lock may be waiting for a hanging disk.
 func (m *Manager) askForSuccessor(p *Partition, role *Role) {
 	c := &Confirmation{manager: m, began: m.opts.Now(), done: make(chan struct{}), undecided: 1}
-	// This claim must never be confirmed. So no number of responses is enough, and the claim is never passed to the store.
+	// The claim only serves to send the requests, and must never be confirmed. So missing is too high to reach 0, and isAtStore keeps
+	// the claim from being queued for the store.
 	k := &claim{confirmation: c, partition: p, leaderEpoch: role.LeaderEpoch, missing: math.MaxInt, isAtStore: true}
 	m.confirmations.mu.Lock()
 	defer m.confirmations.mu.Unlock()
@@ -206,9 +210,11 @@ func (m *Manager) isStoreFasterLocked(witness int32, now time.Time, isUrgent boo
 // IsDone reports whether each leadership has been confirmed or refuted.
 func (c *Confirmation) IsDone() bool { return isSignaled(c.done) }
 
-// Check returns nil if the caller may give a client what it has read from p as the leader in leaderEpoch. The caller must have
-// read that data after the confirmation's moment; nil then means that the data is no older than that moment. Otherwise Check
-// returns NOT_LEADER_OR_FOLLOWER if there is a sign of another leader, and [ErrUnproven] if there is none. p may be nil.
+// Check reports whether the caller may give a client data that it has read from p as the leader in leaderEpoch. The caller must have
+// read the data after the confirmation's moment. p may be nil.
+//
+// A nil result means that the data is no older than that moment. The error is NOT_LEADER_OR_FOLLOWER if there is a sign of another
+// leader, and otherwise [ErrUnproven].
 func (c *Confirmation) Check(p *Partition, leaderEpoch int32) error {
 	k := c.byOwner[p]
 	if k == nil {

@@ -53,9 +53,11 @@ func (p *Partition) Successor(leaderEpoch int32) *protocol.LeaderIDAndEpoch {
 	return reported
 }
 
-// hasSuccessor reports whether there is a sign that another broker leads the partition. A refutation alone is no such sign at
-// first. The controller also begins epochs in which the leader stays the same, and a witness may learn of such an epoch before
-// this broker does. So a refutation counts only if no new role has arrived within metadataDelay.
+// hasSuccessor reports whether there is a sign that another broker leads the partition.
+//
+// A refuted leader epoch does not prove that, because the controller also begins new epochs with the same leader. A witness may learn
+// of such an epoch before this broker does. So a refutation counts as a sign only after metadataDelay, if this broker has still not
+// received a new role by then.
 func (p *Partition) hasSuccessor() bool {
 	role, opts := p.Role(), &p.manager.opts
 	if role.Leader != p.brokerID || p.Successor(role.LeaderEpoch) != nil || p.isOutdated() || opts.IsFenced() {
@@ -77,9 +79,9 @@ func (p *Partition) CheckRecentProof(role *Role) error {
 	return ErrUnproven
 }
 
-// CheckFetchedEnd returns nil if a Fetch response may tell a consumer that the partition has no further records. role and
-// highWatermark are the values with which the caller has read the partition. A follower may always do so, because its consumers
-// accept that it can be behind. CheckFetchedEnd returns the same errors as [Confirmation.CheckEnd].
+// CheckFetchedEnd returns nil if a Fetch response may tell a consumer that the partition has no further records. role and highWatermark
+// are the values with which the caller has read the partition. On a follower the result is always nil, because consumers accept that a
+// follower can be behind. The errors are the same as for [Confirmation.CheckEnd].
 func (p *Partition) CheckFetchedEnd(role *Role, highWatermark int64) error {
 	if !p.hasConsumers.Load() {
 		p.hasConsumers.Store(true)
@@ -97,8 +99,8 @@ func (p *Partition) CheckFetchedEnd(role *Role, highWatermark int64) error {
 // replicated. If the partition has other replicas, that requires a lease. A recent confirmation is not enough, because a broker
 // without a lease can be fenced in the next moment, and the records could be lost.
 //
-// The exception is an ISR below min.insync.replicas. It commits nothing, so the writer would wait in vain. A recent confirmation
-// is enough then.
+// If the ISR is below min.insync.replicas, a recent confirmation is enough after all. The high watermark does not move then, so a
+// writer that waited for replication would wait in vain.
 func (p *Partition) MayAcknowledgeAlone(leaderEpoch int32) bool {
 	role := p.Role()
 	if len(role.Replicas) == 1 || p.HasLease(leaderEpoch) {
@@ -118,12 +120,15 @@ func (m *Manager) RenewConfirmations() *Confirmation {
 	return m.beginConfirmation(m.opts.Now(), m.prepareRenewal(), false)
 }
 
-// maxWitnessesOfUnused is the largest number of other brokers for which RenewUsedConfirmations still confirms unused partitions.
+// maxWitnessesOfUnused defines a large cluster for RenewUsedConfirmations. If the partitions that this broker leads have replicas on
+// more other brokers than this, the unused partitions are skipped.
 const maxWitnessesOfUnused = 8
 
-// RenewUsedConfirmations is a cheaper RenewConfirmations, for a broker whose lease is in doubt. If the controller quorum is slow,
-// that happens to all brokers at once. So in a large cluster it skips the partitions that no client has used on this broker. The
-// first consumer of such a partition still gets its records, but learns of the end offset only after the next renewal.
+// RenewUsedConfirmations is a cheaper RenewConfirmations, for a broker whose lease has ended or may end soon.
+//
+// If the controller quorum is slow, all brokers lose their leases together, and all ask each other for confirmations. To limit that
+// load in a large cluster, this method skips the partitions that no client has used on this broker. The first consumer of a skipped
+// partition still gets its records, but learns of the end offset only after the next renewal.
 func (m *Manager) RenewUsedConfirmations() *Confirmation {
 	led := m.prepareRenewal()
 	brokers := map[int32]bool{}

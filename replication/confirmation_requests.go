@@ -18,20 +18,21 @@ import (
 // logic, and explains the words proof and witness.
 
 const (
-	// MaxProofWait is the longest time that a client's request waits for a proof. It is longer than a change of the controller, and
-	// longer than the session timeout of ZooKeeper. It is shorter than the 30 s after which most clients give up on a request, so they
-	// still get the results for their other partitions.
+	// MaxProofWait is the longest time that a client's request waits for a proof. It is long enough for a change of the controller, and
+	// for a ZooKeeper session to time out. But most clients give up on a request after 30 s. The wait ends before that, so that the
+	// client still gets the results for the other partitions of its request.
 	MaxProofWait = 25 * time.Second
-	// detachedWait is the longest time that [Confirmation.Then] waits. It is short because its goroutine belongs to no connection, but it
-	// is longer than an election of the controller.
+	// detachedWait is the longest time that [Confirmation.Then] waits. It is long enough for an election of the controller. It is much
+	// shorter than MaxProofWait, because Then waits in an extra goroutine that belongs to no connection.
 	detachedWait = 4 * time.Second
 	// attemptTimeout is the time after which the witnesses are asked again. A response to the earlier request still counts if it arrives
 	// later.
 	attemptTimeout = time.Second
 	// metadataDelay is how long this broker may need to learn of a leader epoch that a witness already knows; see hasSuccessor.
 	metadataDelay = time.Second
-	// maxUrgentPartitions is the most partitions for which a confirmation also asks the metadata store just because the store responds
-	// faster than a witness. More would be costly, because ZooKeeper has a separate znode for each partition.
+	// maxUrgentPartitions limits a shortcut. If the metadata store responds faster than a witness, a confirmation asks the store at
+	// once, but only if it has at most this many partitions. More would be costly, because ZooKeeper has a separate znode for each
+	// partition.
 	maxUrgentPartitions = 128
 	// roundTripLifetime is how long a measurement of the round trip to the store is used. After that, it is measured again.
 	roundTripLifetime = time.Minute
@@ -200,10 +201,12 @@ func (a *asker) disconnect() {
 // encodeWitnessRequest builds the OffsetForLeaderEpoch request that asks a witness for its leader epochs. A Barnabas broker recognizes
 // the request by the tag TagWitness; see [Manager.RespondAsWitness].
 //
-// An Apache Kafka broker ignores the tag, so its error code must reveal its epoch. For that, the request gives our epoch plus one as the
-// current leader epoch. Apache Kafka responds with UNKNOWN_LEADER_EPOCH only if it has the replica in a lower epoch, which means that it
-// knows no later epoch than ours. If the request gave our own epoch, a follower in that epoch would respond with the same error as a
-// broker that does not have the replica.
+// An Apache Kafka broker ignores the tag, so we must deduce its epoch from its error code. The request therefore gives our epoch plus
+// one as the current leader epoch. The error UNKNOWN_LEADER_EPOCH then means that the broker has the replica, and knows no later epoch
+// than ours.
+//
+// Our own epoch would not work in that field: a follower in that epoch would respond with the same error as a broker that does not have
+// the replica.
 func encodeWitnessRequest(self int32, asked []metadata.Leadership) *kmsg.OffsetForLeaderEpochRequest {
 	req := &kmsg.OffsetForLeaderEpochRequest{Version: 4, ReplicaID: self}
 	for i, l := range asked {

@@ -13,12 +13,16 @@ import (
 //  2. A follower syncs before it reports its records to the leader: always with "on", and with "auto" if the fetch
 //     may let it join the ISR. The ISR change that adds it can complete a reassignment, which removes all other replicas and
 //     deletes their logs. A sync after that change would race with the deletions.
-//  3. A replica starts a sync when a new role or new settings make the first rule apply to it, because its earlier records
-//     were acknowledged without a sync. A power cut during this sync can still lose them.
+//  3. A new role or new settings can make a sync necessary, for example if the ISR shrinks to one replica with "auto". The
+//     replica then starts a sync at once, because its earlier records were acknowledged without a sync. A power cut during
+//     this sync can still lose them.
 //
-// Two further cases apply with any value of barnabas.durable. Rule 2 applies while a mirror topic is being made writable, because
-// the source cluster may be shut down afterwards. Rule 3 applies when the ISR falls below min.insync.replicas. Nothing more is
-// committed then, so one sync puts all committed records on the disk.
+// Two further syncs do not depend on barnabas.durable:
+//
+//   - While a mirror topic (see mirror.go) is being made writable, its followers sync before they report their records, because the
+//     source cluster may be shut down afterwards.
+//   - When the ISR falls below min.insync.replicas, the replicas in the ISR start a sync. Nothing more is committed then, so this one
+//     sync puts all committed records on the disk.
 
 // mustSyncBeforeAck reports whether the leader's log l must be synced up to a.Offset before the writer gets its response.
 func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
@@ -30,7 +34,7 @@ func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
 	return durable == log.DurableOn || (durable == log.DurableAuto && len(p.role.Load().ISR) < 2)
 }
 
-// mustSyncBeforeFetch reports whether the follower's log l has unsynced records that the next fetch must not report.
+// mustSyncBeforeFetch reports whether the follower must sync its log l before the next fetch reports the log end offset to the leader.
 func (p *followedPartition) mustSyncBeforeFetch(l *log.Log) bool {
 	return p.mustSyncBeforeReport(l, p.lacksCommitted)
 }
@@ -54,8 +58,9 @@ func (p *Partition) mustSyncBeforeReport(l *log.Log, lacksCommitted bool) bool {
 	return false
 }
 
-// syncEarlierRecords starts a sync if this replica is in the ISR, and either would have to sync new records before it
-// acknowledges them, or the ISR is below its minimum. It is called after each change of the role or the settings.
+// syncEarlierRecords is called after each change of the role or the settings, because the log may have records that were acknowledged
+// without a sync. If this replica is in the ISR, it starts a sync in two cases: new records would now need a sync before they are
+// acknowledged, or the ISR is below min.insync.replicas.
 func (p *Partition) syncEarlierRecords() {
 	l, err := p.Log()
 	role := p.Role()

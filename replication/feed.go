@@ -23,9 +23,10 @@ import (
 // The methods are safe for concurrent use. Lock order: waiterList.mu, then Feed.mu. A waiter is woken with no lock held.
 type Feed struct {
 	Follower int32 // the broker id of the follower that has the session, or -1 for a consumer; never changes
-	// WakesForHighWatermark makes a new high watermark wake the waiting fetch, even without new records. It is true for a
-	// follower that serves consumers. Other followers get a new high watermark with their next response, which saves them half of
-	// their requests; [Partition.IsAtMinISR] is the exception. The field never changes.
+	// WakesForHighWatermark makes a new high watermark wake the waiting fetch, even without new records. The field never changes.
+	//
+	// It is true for a follower that serves consumers. Any other follower learns of a new high watermark with its next response, which
+	// halves the number of its requests. Even such a follower is woken while [Partition.IsAtMinISR] is true.
 	WakesForHighWatermark bool
 	ShareGroup            string // the group of a share session, or ""; never changes
 
@@ -249,9 +250,11 @@ func (p *Partition) WakeShareGroup(group string) {
 	p.waiters.markFeeds(func(f *Feed) bool { return f.ShareGroup == group })
 }
 
-// IsAtMinISR reports whether the ISR would fall below min.insync.replicas without the leader. Followers must then learn of each
-// new high watermark at once. If the leader failed, its successor could not raise the high watermark with such a small ISR.
-// Acknowledged records above the high watermark that the successor knows would be unreadable until another replica has joined.
+// IsAtMinISR reports whether the ISR has no replica to spare: it has at most min.insync.replicas members.
+//
+// Followers must then learn of each new high watermark at once. If the leader fails, the ISR becomes too small, and the new leader
+// cannot raise the high watermark that it knew as a follower. If that value were old, acknowledged records would be unreadable until
+// another replica joins the ISR.
 func (p *Partition) IsAtMinISR() bool {
 	role := p.role.Load()
 	return len(role.ISR) <= role.MinISR

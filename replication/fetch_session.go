@@ -139,9 +139,9 @@ func (s *FetchSession) resendPartition(key FetchKey) {
 	}
 }
 
-// HandleResponse updates the session id and epoch from a response. isServed is false if the response has a top-level error
-// instead of partitions; the next request then begins a new session. err is that error, or nil if the error only means that the
-// leader has ended the session.
+// HandleResponse updates the session id and epoch from a response. If the response has a top-level error instead of partitions,
+// isServed is false, and the next request begins a new session. err is then that top-level error. But if the error only says that the
+// leader has ended the session, err is nil.
 func (s *FetchSession) HandleResponse(r *kmsg.FetchResponse) (isServed bool, err error) {
 	switch code := protocol.ErrorCode(r.ErrorCode); code {
 	case protocol.None:

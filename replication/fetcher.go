@@ -67,10 +67,10 @@ type followedPartition struct {
 	fenced    bool      // the leader has a newer epoch; wait for the controller's command
 	failures  int       // consecutive failures of this partition
 	notBefore time.Time // the partition is not fetched before this time
-	// lacksCommitted is true if the log ends below the high watermark of the last response. The high watermark never falls
-	// within a leader epoch, so the next fetch cannot let this replica join the ISR.
+	// lacksCommitted is true if the log ends below the leader's high watermark in the last response. The next fetch then cannot let
+	// this replica join the ISR: joining requires reaching the high watermark, which never falls within a leader epoch.
 	lacksCommitted bool
-	hasCaughtUp    bool // noteCaughtUp has succeeded since the last check of the source
+	hasCaughtUp    bool // noteCaughtUp has succeeded since the last source check; see recopy.go
 	isDirty        bool // Invariant: true while the partition is in fetcher.dirty
 }
 
@@ -129,14 +129,15 @@ func (f *fetcher) run(ctx context.Context) {
 // nextRequest returns the request to send now. If there is none, until is the time at which to call nextRequest again. A zero
 // time means to wait for the next change.
 //
-// Changes come first, so that no request is sent for a leader epoch that has ended. Syncs come before the request is built,
-// because its fetch offsets show the leader which records this replica has.
+// The order of the steps matters. The controller's changes are applied first, so that no request is sent for a leader epoch that has
+// ended. The logs are synced before the request is built, because the leader takes a fetch offset as proof that this replica has stored
+// the records below it.
 func (f *fetcher) nextRequest(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 	f.applyQueuedChanges()
 	f.awaitSynced()
 	r, until = f.buildRequest(now)
 	if r == nil && len(f.partitions) == 0 && f.manager.opts.UsesStreams() {
-		f.disconnect() // with streams, it may stay unused for days, and the leader closes idle connections
+		f.disconnect() // while streams copy all partitions, the connection may be idle for days, and the leader would close it
 	}
 	return r, until
 }
@@ -364,7 +365,8 @@ func (f *fetcher) stateOf(p *followedPartition, now time.Time) FetchState {
 	}
 	// Delay the partition instead of dropping it. Even a failed log may be replaced, by a move to another directory.
 	if l.Err() != nil || p.mustSyncBeforeFetch(l) {
-		// awaitSynced has not started a sync if the partition was delayed, or if its role has just changed.
+		// Usually awaitSynced has started the sync. But it misses a partition that was delayed or whose role has just changed, so start
+		// the sync here too.
 		startSync(l)
 		f.delay(p, now.Add(f.manager.opts.FetchBackoff))
 		s.IsNotFetched = true

@@ -179,12 +179,14 @@ func beginsAfterEpoch(batches []byte, leaderEpoch int32) bool {
 	return err == nil && first.LeaderEpoch > leaderEpoch
 }
 
-// cannotBeCompared reports whether the follower's log ends exactly where the log of a new leader starts. The leader accepts that
-// fetch offset, but it has deleted the leader epochs that would show whether the follower's records diverge from its own. If they
-// do diverge, their producers would stay in this replica, and their open transactions would hold back its last stable offset for
-// ever. So the follower restarts its log at that offset. It loses only records below the leader's log start offset.
+// cannotBeCompared reports whether the follower must discard its log, because the leader cannot check that log for divergence.
 //
-// The result is also true if the log may have missed a failback; see mayHaveMissedFailback.
+// That happens if the follower's log ends exactly where the log of a new leader starts. The leader accepts the fetch offset, but it has
+// deleted its earlier records together with their leader epochs. So the follower may have records that the leader never had. An open
+// transaction among them would hold back the follower's last stable offset for ever. The caller therefore restarts the log at the
+// leader's log start offset, which loses only records below that offset.
+//
+// The result is also true for some empty logs of tiered mirror topics; see mayHaveMissedFailback.
 func (p *followedPartition) cannotBeCompared(fetched *kmsg.FetchResponseTopicPartition) bool {
 	if p.accepted || p.compared >= 0 {
 		return false
@@ -194,8 +196,8 @@ func (p *followedPartition) cannotBeCompared(fetched *kmsg.FetchResponseTopicPar
 		return true
 	}
 	if err != nil || l.IsRemote(fetched.LogStartOffset-1) {
-		// If the earlier records are in remote segments, the leader still has their epochs and has compared them. The follower
-		// must keep its log, which may be the last copy of those records.
+		// If the records below the leader's local log are in remote segments, the leader still has their leader epochs, and has checked
+		// the follower's log against them. The follower must keep its log, which may be the last copy of its records.
 		return false
 	}
 	return l.LogEndOffset() == fetched.LogStartOffset && l.LocalStartOffset() < fetched.LogStartOffset && l.LatestEpoch() != p.leaderEpoch

@@ -38,9 +38,9 @@ type Source struct {
 //     Otherwise the in-sync replicas would wait behind large copies, and so would producers with acks=all.
 //   - The stream takes the partitions whose replicas are in sync, if the leader is a Barnabas node; see streams.go.
 //
-// Invariant: within a leader epoch, a partition is moved only by the [copier] to which it is assigned, and only while that copier
-// has no request or append in progress for it. So two copiers never work on a partition in the same epoch. A copier of an earlier
-// epoch may still be running, but the log rejects its appends and truncations.
+// Invariant: two copiers (fetchers or streams, see [copier]) never work on a partition in the same leader epoch. Within an epoch, only
+// the copier that has the partition may pass it on, and only while it has no request or append in progress for the partition. A copier
+// of an earlier epoch may still be running, but the log rejects its appends and truncations.
 type fetcherSet struct {
 	manager *Manager
 	ctx     context.Context // cancelling it stops all fetchers and streams
@@ -101,9 +101,9 @@ type assignment struct {
 	leader      int32
 	leaderEpoch int32
 	place       int // sequence number among the partitions of that leader; it selects the main fetcher
-	// returned is true if the partition has come back from the catch-up fetcher in this epoch. It then stays with the main
-	// fetcher. The main fetcher may be waiting for a response when the partition arrives, and a busy partition falls behind in
-	// that time. Without this flag, it could move back and forth for ever.
+	// returned is true if the partition has come back from the catch-up fetcher in this epoch. It then stays with the main fetcher,
+	// even if it falls behind. Otherwise a busy partition could move back and forth for ever: after each return it must wait for the
+	// main fetcher's current request to end, and falls behind again in that time.
 	returned   bool
 	streamFrom time.Time // the partition does not move to a stream before this time
 }
@@ -204,8 +204,9 @@ func (fs *fetcherSet) fetcherLocked(source Source) *fetcher {
 // belongsInOtherFetcher reports whether a partition should move from the main fetcher to the catch-up fetcher, or back. fetched
 // is the response that the fetcher has just processed without an error.
 //
-// A partition without leader epochs stays while a move would lose the fetcher's state for it (compared and noEpochs). A partition
-// also stays after OFFSET_OUT_OF_RANGE, because that response has no high watermark.
+// A move loses the fetcher's state for the partition. So the partition stays during a comparison of the logs (see compare.go), and
+// stays with the main fetcher if the leader has no leader epochs for it. It also stays after OFFSET_OUT_OF_RANGE, because that response
+// has no high watermark.
 func (f *fetcher) belongsInOtherFetcher(p *followedPartition, fetched *kmsg.FetchResponseTopicPartition) bool {
 	l, err := p.Log()
 	if err != nil || fetched.ErrorCode != 0 || p.compared >= 0 || (p.noEpochs && !f.source.CatchUp) {

@@ -43,8 +43,8 @@ func (p *Partition) appendFromLeader(leaderEpoch int32, batches []byte, leaderHi
 			return info, err
 		}
 		p.Traffic.ReplicationBytesIn.Add(int64(info.Size))
-		// The leader's high watermark waits for every in-sync replica. If it has already passed these batches, this replica is
-		// catching up, and the log may drop the expired producers of the batches.
+		// The leader's high watermark waits for every in-sync replica. So if it has already passed these batches, this replica is
+		// catching up on old records. NoteCopied then lets the log forget the expired producers of those records, to save memory.
 		if info.Size > 0 && info.FirstOffset < leaderHighWatermark {
 			l.NoteCopied(leaderHighWatermark)
 		}
@@ -140,9 +140,10 @@ func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64)
 	})
 }
 
-// truncateFollowerLog removes the records at and above the offset to, because the leader in leaderEpoch does not have them. If
-// some of them are committed, or if this broker has acknowledged them as a former leader, this log may be their last copy. In
-// that case it first saves all of the records to a file, and removes nothing if that fails.
+// truncateFollowerLog removes the records at and above the offset to, because the leader in leaderEpoch does not have them.
+//
+// Some of those records may be committed, or this broker may have acknowledged them when it was the leader. This log may then be their
+// last copy. So truncateFollowerLog first saves the records to a file, and removes nothing if that fails.
 //
 // The follower of a read-only mirror saves nothing. Its leader removes committed records only on an operator's command, and that
 // command saves them.

@@ -14,8 +14,9 @@ type FollowerDelay struct {
 	Seconds float64 // the sum of their waits so far
 }
 
-// measureDelays adds the time since the last event to the delay of each in-sync follower, once for each record that it lacked.
-// That gives the exact sum without a timestamp for each append. It is called before the event is applied.
+// measureDelays updates the delay of each in-sync follower, and is called before an event is applied. Each record that a follower lacks
+// has waited for the whole time since the last event. So the delay grows by that time multiplied by the number of those records. That
+// gives the exact sum without a timestamp for each append.
 func (l *leader) measureDelays(e *event) {
 	if len(l.followers) == 0 {
 		return

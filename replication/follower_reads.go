@@ -6,12 +6,13 @@ import "slices"
 // offset and that isNear accepts, it picks the one with the longest log. It returns -1 if there is none.
 func (p *Partition) NearestReplica(offset int64, isNear func(broker int32) bool) int32 {
 	opts := &p.manager.opts
-	// Without a lease, this leader's view of the followers may be out of date, or the followers have no lease either.
+	// If this broker has no lease, what it knows of the followers may be out of date. The followers may also have lost their leases,
+	// and would then send the consumer back.
 	if !opts.HasLease() {
 		return -1
 	}
-	// This new leader does not yet know how much is committed. A follower would give the consumer an end offset that may be too
-	// low.
+	// Until a new leader has caught up, it does not know how much is committed, and neither do its followers. A follower could give the
+	// consumer an end offset that is too low.
 	if !p.IsCaughtUp() {
 		return -1
 	}

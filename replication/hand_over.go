@@ -27,9 +27,12 @@ func (p *Partition) AcknowledgeUnreplicated(a Acknowledgement) bool {
 	return !p.isHandedOver(a.LeaderEpoch) && p.LeadsIn(a.LeaderEpoch)
 }
 
-// releaseLeaderAcks completes the writers with acks=1 that no longer need to wait for replication. The controller cancels a
-// hand-over by beginning a new leader epoch with the same leader. The writers that waited because of the hand-over would
-// otherwise go on waiting for the followers.
+// releaseLeaderAcks completes the writers with acks=1 that no longer need to wait for replication. It is called after this broker has
+// begun a new leader epoch as the leader.
+//
+// During a hand-over, such writers wait for the followers. The controller can cancel the hand-over by beginning a new leader epoch with
+// the same leader. The writers of the old epoch then stay in p.committed, which treats both epochs as one leadership. Without this
+// call, they would go on waiting for the followers.
 func (p *Partition) releaseLeaderAcks() {
 	epoch := p.Role().LeaderEpoch
 	if p.WaitingWriters() == 0 || !p.MayAcknowledgeAlone(epoch) {

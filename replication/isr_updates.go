@@ -102,18 +102,18 @@ type ISRRequest struct {
 	pending map[*Partition]isrUpdate
 }
 
-// nextRequest returns the request to send now, or nil if there is none. The result waits reports whether a proposal was
-// postponed.
+// nextRequest returns the request to send now, or nil if there is none. If it has postponed a proposal, waits is true, and the caller
+// must try again later.
 //
 // A proposal is postponed in three cases:
 //
 //   - The leader's log has failed. Its followers cannot fetch, but they must stay in the ISR, because one of them has to take
 //     over.
-//   - The proposal shrinks the ISR while a disk of this broker stalls, so that a follower may soon have to take over.
-//   - The replica is outdated (see Options.IsOutdated).
+//   - The proposal removes a follower while a disk of this broker stalls. That follower may soon be needed as the leader.
+//   - A metadata change is held up on this broker, so the replica's role or settings may be out of date (Options.IsOutdated).
 //
-// Such a proposal is not discarded, for two reasons. The leader may return to service, and it makes no other proposal until this
-// proposal has a response. Also, the controller may already have accepted the proposal even though no response arrived.
+// A postponed proposal must not be discarded. The leader makes no other proposal until this one has a response, so it could not change
+// the ISR after it has recovered. Also, an earlier attempt may have reached the controller, and only its response was lost.
 func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
 	pending := u.pending
@@ -250,8 +250,9 @@ func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResu
 func (p *Partition) adoptISR(state *metadata.Partition) {
 	isDirected := p.manager.opts.IsDirected != nil && p.manager.opts.IsDirected()
 	if p.isOutdated() && !isDirected {
-		// The response may come from newer metadata than the topic's settings here, such as min.insync.replicas. The leader must
-		// not combine the new ISR with the old settings. A command will bring both.
+		// A metadata change is held up on this broker, so the topic's settings here, such as min.insync.replicas, may be older than the
+		// ISR in the response. The leader must not combine a new ISR with old settings. So ignore the response: a command will bring
+		// both. (On ZooKeeper, where isDirected is true, that command may never come.)
 		return
 	}
 	p.mu.Lock()

@@ -16,9 +16,9 @@ import (
 // An in-sync follower may stop fetching, and subscribe to the partition on a replica stream (see [StreamSender]). The offsets
 // that it acknowledges on the stream then count as proven offsets.
 //
-// Invariant: a follower has at most one subscription, and acknowledgements of any other subscription are ignored. The
-// subscription ends when the follower fetches or leaves the ISR. So a late acknowledgement from an old connection changes
-// nothing, and an acknowledgement never lets a follower join the ISR.
+// Invariant: a follower has at most one subscription, and the leader ignores acknowledgements for any other subscription. So a late
+// acknowledgement from an old connection changes nothing. The subscription ends when the follower sends a fetch or leaves the ISR, so
+// an acknowledgement never lets a follower join the ISR.
 //
 // A follower joins the ISR only by a fetch, never because time passes: only a fetch proves that its log still works and
 // has all its records. A follower that has left the ISR is ignored until it fetches again. The leader does not know why
@@ -62,7 +62,7 @@ type leader struct {
 // subscriptionID identifies a subscription among all streams of this broker. The zero value means no subscription.
 type subscriptionID struct {
 	stream int64 // StreamSender.id
-	serial int64 // counted by the leader, because a follower may reuse its own subscription numbers
+	serial int64 // assigned by the leader; the number that the follower gives a subscription is not unique over time
 }
 
 // follower is what the leader knows of another replica.
@@ -94,7 +94,7 @@ type event struct {
 	logStart    int64
 	asked       time.Time // fetched: when the request arrived
 
-	subscription subscriptionID // subscribed, acknowledged; disconnected: only the stream, if the connection was one
+	subscription subscriptionID // subscribed, acknowledged; disconnected: only the field stream is set, to 0 if no stream was closed
 
 	partitionEpoch int32   // controllerDecided, proposalRejected
 	isr, replicas  []int32 // controllerDecided
@@ -205,10 +205,12 @@ func (l *leader) isSettled() bool {
 	return true
 }
 
-// followersReadyToJoin returns the followers that may need only one more fetch to join the ISR. The caller must make their fetch sessions
-// read the partition again, because a follower that has caught up no longer lists the partition in its fetches. Such a
-// follower can be outside the ISR because, at its last fetch, it was not eligible or another ISR change was in flight.
-// Eligibility does not count here: it depends on the broker epoch, and the only fetch with a new one may have been ignored.
+// followersReadyToJoin returns the followers that may need only one more fetch to join the ISR. A follower can have the whole log and
+// still be outside the ISR, for example if another ISR change was in flight at its last fetch. Its later fetches no longer list the
+// partition, because nothing has changed. So the caller must make its fetch session read the partition again.
+//
+// The result includes followers that do not seem eligible. After a follower's restart, the leader may have ignored the only fetch with
+// the new broker epoch, and would judge the follower by its old epoch.
 func (l *leader) followersReadyToJoin(now time.Time) (brokers []int32) {
 	if l.proposed != nil || now.Before(l.proposeFrom) {
 		return nil
@@ -268,9 +270,10 @@ func (l *leader) setSubscription(f *follower, id subscriptionID) {
 
 // noteAcknowledgement records an offset that the follower has acknowledged on a stream.
 //
-// A fetching follower counts as caught up if each fetch reaches the log end offset that the leader had at the previous fetch.
-// That rule would remove every follower of a busy stream from the ISR, because more records are always in flight than the next
-// acknowledgement covers. So logEndAtFetch stays fixed as a goal, and moves only when an acknowledgement has reached it.
+// A fetching follower counts as caught up if each fetch reaches logEndAtFetch, the log end offset that the leader had at the previous
+// fetch. On a busy stream, many frames are in flight, so an acknowledgement never reaches the log end offset from the time of the
+// previous acknowledgement. The same rule would thus remove a healthy follower from the ISR. So logEndAtFetch stays fixed as a goal,
+// and moves only when an acknowledgement has reached it.
 func (f *follower) noteAcknowledgement(e *event) {
 	switch {
 	case e.offset < f.provenOffset:
@@ -291,10 +294,12 @@ func (l *leader) hasKeptUp(f *follower, now time.Time) bool {
 // connection reconnects sooner than this; Apache Kafka's followers reconnect after one second.
 const reconnectTimeout = 1500 * time.Millisecond
 
-// seemsDead reports whether the process of a follower has probably ended. That is assumed if the follower has closed its
-// connection, has not come back within reconnectTimeout, and has lacked records for at least a third of that time. Without
-// this rule acks=all would wait until the follower's session with the controller expires, which takes seconds. seemsDead
-// returns false for an in-sync follower if the ISR would have fewer than min.insync.replicas members without it.
+// seemsDead reports whether the process of a follower has probably ended. Without this guess, writers with acks=all would wait until
+// the follower's session with the controller expires, which takes seconds. All of these must be true:
+//
+//   - The follower closed its connection at least reconnectTimeout ago, and has not come back.
+//   - It has lacked records for at least a third of reconnectTimeout.
+//   - It is outside the ISR, or the ISR would still have min.insync.replicas members without it.
 func (l *leader) seemsDead(f *follower, now time.Time) bool {
 	return !f.disconnectedAt.IsZero() && now.Sub(f.disconnectedAt) >= reconnectTimeout && now.Sub(f.caughtUpAt) >= reconnectTimeout/3 &&
 		(len(l.isr) > l.minInSync || !slices.Contains(l.isr, f.broker))

@@ -16,9 +16,9 @@ func AttachProducers(l *log.Log, response *kmsg.ListOffsetsResponseTopicPartitio
 	return err
 }
 
-// restartAtLocalStart restarts the follower's log of a tiered partition at the leader's local start offset, because the leader
-// has the earlier records only in the object store. It takes over the leader's state of the producers of those records, so that
-// it recognizes their retries as duplicates if it becomes the leader.
+// restartAtLocalStart restarts the follower's log of a tiered partition at the leader's local start offset, because the leader has the
+// earlier records only in the object store. The follower also gets the leader's snapshot of the producers of those earlier records. If
+// the follower becomes the leader, it needs that snapshot to recognize their retries as duplicates.
 func (f *fetcher) restartAtLocalStart(ctx context.Context, p *followedPartition) (err, connErr error) {
 	found, err, connErr := f.askForOffset(ctx, p, log.TimestampEarliestLocal)
 	if err != nil || connErr != nil {
@@ -41,9 +41,12 @@ func (f *fetcher) restartAtLocalStart(ctx context.Context, p *followedPartition)
 	}), nil
 }
 
-// mayHaveMissedFailback reports whether the log of a tiered mirror partition is empty and starts above leaderStart. A failback of
-// the mirror may have truncated the remote log while this replica was offline, and an empty log has no leader epoch that would
-// show it. The replica therefore cannot assume that the records below its start are in the object store.
+// mayHaveMissedFailback reports whether the log of a tiered mirror partition is empty and starts above leaderStart. The replica must
+// then restart its log at the leader's offset.
+//
+// In a failback, a topic that was writable becomes a mirror again (see mirror.go). That can truncate its records in the object store. A
+// replica that was offline normally detects a truncation by its leader epochs, but an empty log has none. So this replica cannot assume
+// that the object store still has the records below its start.
 func (p *Partition) mayHaveMissedFailback(l *log.Log, leaderStart int64) bool {
 	isEmpty := l.LocalStartOffset() == l.LogEndOffset() && l.LatestEpoch() < 0
 	return p.Role().Mirror.State != "" && l.Config().RemoteStorage && isEmpty && leaderStart < l.LocalStartOffset()

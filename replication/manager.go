@@ -33,8 +33,8 @@ type Options struct {
 	// IsEligible reports whether a broker may be in an ISR: its present registration has this epoch, and it is neither
 	// fenced nor shutting down. By default every broker is eligible.
 	IsEligible func(broker int32, epoch int64) bool
-	// IsDemoted reports whether the controller has demoted a broker, so that writers should not wait for it. Such a broker joins
-	// an ISR only if the ISR is below min.insync.replicas. IsDemoted may be nil.
+	// IsDemoted reports whether the controller has demoted a broker, for example because its disk is slow. Writers should not wait for
+	// such a broker, so it joins an ISR only if the ISR is below min.insync.replicas. IsDemoted may be nil.
 	IsDemoted func(broker int32) bool
 	// TakesConsumers reports whether leaders may redirect consumers to the followers on a broker. It is nil if leaders never
 	// redirect consumers.
@@ -44,14 +44,16 @@ type Options struct {
 	// IsInSync reports whether the metadata lists a broker in the ISR of a partition. Followers use it, because on ZooKeeper they
 	// get no command when a leader changes the ISR. If it is nil, the ISR of the last command is used.
 	IsInSync func(p protocol.TopicPartition, broker int32) bool
-	// IsOutdated reports whether a metadata change may affect a topic, but is held up and has not reached the replicas here.
-	// These replicas then serve no request and change no ISR. It is called for each request, and may be nil.
+	// IsOutdated reports whether the roles or settings of a topic's replicas on this broker may be out of date. For example, a hanging
+	// disk can keep the broker from applying a metadata change. Outdated replicas serve no request and change no ISR. IsOutdated is
+	// called for each request, and may be nil.
 	IsOutdated func(topic string) bool
-	// IsDirected reports whether the controller directs this broker by requests, as on ZooKeeper. No command may then follow an
-	// accepted ISR change, so the leader must take the new ISR from the response. It may be nil.
+	// IsDirected reports whether the controller sends its commands to this broker in requests, as on ZooKeeper. Such a controller need
+	// not send a command after it has accepted an ISR change, so the leader must take the new ISR from the response. IsDirected may be
+	// nil.
 	IsDirected func() bool
-	// NeedsSuccessors reports whether a disk of this broker stalls, so that followers may soon have to take over its leaderships.
-	// Leaders then remove no follower from an ISR. It may be nil.
+	// NeedsSuccessors reports whether a disk of this broker stalls. Followers may then soon have to take over as leaders, so the
+	// leaders on this broker remove no follower from an ISR. NeedsSuccessors may be nil.
 	NeedsSuccessors func() bool
 	// ReplicaLagMax is how long a follower may lag before it is removed from the ISR (replica.lag.time.max.ms). The
 	// default is 30 s.
@@ -63,8 +65,9 @@ type Options struct {
 	ReadLeaderEpochs func(ctx context.Context, partitions []metadata.Leadership) ([]int32, error)
 	// HasEligibleReplicas reports whether the controller elects eligible leader replicas (KIP-966). By default it does.
 	HasEligibleReplicas func() bool
-	// IsStoreExact reports whether a response from ReadLeaderEpochs is as good a proof as the responses of all witnesses. Only
-	// then is the store asked merely because it is faster. The default returns false.
+	// IsStoreExact reports whether a response from ReadLeaderEpochs is as good a proof as the responses of all witnesses. It is not
+	// with Apache Kafka's controllers, which still respond for some seconds after they have lost their quorum. If IsStoreExact returns
+	// false, which is the default, the store is only a fallback for witnesses that give no usable response.
 	IsStoreExact func() bool
 	// IsFenced reports whether this broker knows that the cluster has fenced it. The default returns false.
 	IsFenced func() bool
@@ -184,7 +187,7 @@ type Manager struct {
 	applying        sync.Mutex // serializes Apply and Configure
 	controllerEpoch int32      // from the newest command; this field and the next two are guarded by m.applying
 	settingsOf      func(topic string) TopicSettings
-	unready         map[*Partition]bool // partitions for retryUnreadyPartitions to retry; the value is true if the replica was in sync before
+	unready         map[*Partition]bool // the partitions that retryUnreadyPartitions must start; the value is from wasInSyncReplica
 
 	unreachable   unreachableBrokers
 	confirmations confirmations
@@ -336,9 +339,9 @@ func (m *Manager) Configure(settingsOf func(topic string) TopicSettings, names .
 	m.configureLocked(names)
 }
 
-// Reconfigure reloads the settings of all topics, with the settingsOf function of the last Apply or Configure. It is for changes
-// that do not come from the metadata. If such a caller passed its own function, that function could be based on older metadata,
-// and undo a newer change of a topic.
+// Reconfigure reloads the settings of all topics, after a change that does not come from the metadata. It takes no settingsOf function,
+// but reuses the function of the last Apply or Configure. A function from the caller could be based on older metadata, and would undo a
+// newer change of a topic.
 func (m *Manager) Reconfigure() {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -364,7 +367,8 @@ func (m *Manager) configureLocked(names []string) {
 			if p == nil {
 				continue
 			}
-			// Hold the gate, so that the log is not being replaced now. The replacement would keep the old settings and keys.
+			// Hold the gate, so that Partition.Replace does not run at the same time. Otherwise we could configure the old log, and the
+			// new log would keep the old settings and encryption keys.
 			p.gate.RLock()
 			if l, err := p.Log(); err == nil {
 				l.SetConfig(settings.Log)
@@ -381,8 +385,8 @@ func (m *Manager) configureLocked(names []string) {
 
 // Close closes every partition and waits for the manager's goroutines. It does not close the logs.
 func (m *Manager) Close() {
-	// Confirmations start their goroutines with this lock held, and only while m.ctx has not ended. So none starts after the
-	// unlock, when m.wg.Wait may be running.
+	// No goroutine may be added to m.wg while m.wg.Wait runs. wakeAskerLocked adds goroutines, but only with this lock held and while
+	// m.ctx has not ended. So cancel m.ctx with the lock held.
 	m.confirmations.mu.Lock()
 	m.cancel()
 	m.confirmations.mu.Unlock()

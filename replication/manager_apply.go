@@ -53,7 +53,8 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 		errs[i] = err
 	}
 	m.undeleteLogs(commands)
-	// Apply could not create a log whose name was taken by a topic that an earlier command has deleted since.
+	// Apply has usually created the logs already. But one call of Apply can delete a topic and create another topic with the same name.
+	// The new logs can be created only now, after the deletion.
 	m.createLogs(commands)
 	topic := m.hostedTopicFor(&commands[0])
 	var settings *TopicSettings
@@ -155,9 +156,10 @@ func (m *Manager) createLogs(commands []Command) {
 	}
 }
 
-// hostedTopicFor returns the hostedTopic for a command, or a new one if no partition of the topic is hosted here. If a topic with
-// the same name but another id is hosted, its partitions are closed when the new topic gets its first replica. That
-// happens if this broker missed the topic's deletion.
+// hostedTopicFor returns the hostedTopic for a command, or a new one if no partition of the topic is hosted here.
+//
+// If this broker has missed the deletion of a topic, it may still host that topic when a new topic gets the same name. hostedTopicFor
+// closes the partitions of the old topic when a command gives the new topic its first replica here.
 func (m *Manager) hostedTopicFor(c *Command) *hostedTopic {
 	t := m.byID.Get(c.TopicID)
 	if t == nil {
@@ -327,9 +329,9 @@ func (m *Manager) retryUnreadyPartitions() {
 	}
 }
 
-// openLog returns the log of a partition, and creates it if there is none. If the replica was in sync, it may have had
-// records that no other replica has. In that case openLog does not create an empty log if the old one might be in an
-// offline data directory.
+// openLog returns the log of a partition, and creates it if there is none. inSync says that the replica was in the ISR, so its log may
+// have records that no other replica has. If such a log is missing and might be in an offline data directory, openLog returns an error
+// instead of creating an empty log.
 func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log, error) {
 	if l := m.opts.Logs.Get(p.TopicPartition); l != nil {
 		switch id := l.TopicID(); {

@@ -31,8 +31,9 @@ func beginLogEpoch(l *log.Log, role *Role, leads bool) (int64, error) {
 	}
 	err := become(role.LeaderEpoch)
 	if err == nil && role.Mirror.IsReadOnly() && start() < l.LogEndOffset() {
-		// If the topic was writable before it became a mirror, the log may end with a leader epoch of this cluster that has no
-		// batches. Such an epoch would make followers truncate wrongly. This call removes the epoch, and no record.
+		// If the topic was writable before it became a mirror, the log's last leader epoch may be an epoch of this cluster in which
+		// nothing was written. That entry would make followers truncate at a wrong offset. A truncation beyond the log end offset
+		// removes the entry, and no record.
 		_, err = l.TruncateTo(math.MaxInt64, role.LeaderEpoch)
 	}
 	return l.LogEndOffset(), err

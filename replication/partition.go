@@ -57,7 +57,7 @@ type Partition struct {
 
 	mu sync.Mutex // serializes role changes
 
-	// gate is read-locked by appends and truncations. It is write-locked to exclude them, for example while the log is replaced.
+	// gate is read-locked by appends and truncations. Code that must exclude both, such as Replace, takes the write lock.
 	gate sync.RWMutex
 	// handsOver is set by Manager.PrepareHandOver. Appends are then rejected until another leader epoch begins or
 	// Manager.CancelHandOver is called.
@@ -151,9 +151,10 @@ func (p *Partition) Err() error {
 	return err
 }
 
-// HasFailed reports whether other brokers have to serve the partition, because its log here is offline. If this replica is
-// the only one in sync and its log only lacks disk space, memory or file descriptors, it has not failed: the log is back
-// in service as soon as they are available again.
+// HasFailed reports whether other brokers have to serve the partition, because its log here is offline.
+//
+// A log can be offline only because disk space, memory or file descriptors are short. It then returns to service when the shortage
+// ends. That does not count as a failure if no other replica is in the ISR.
 func (p *Partition) HasFailed() bool {
 	err := p.Err()
 	if err == nil || errors.Is(err, log.ErrClosed) { // a log is closed when another one has replaced it

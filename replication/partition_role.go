@@ -60,10 +60,12 @@ func (r *Role) event(now time.Time) event {
 	return event{kind: controllerDecided, partitionEpoch: r.PartitionEpoch, isr: r.ISR, replicas: r.Replicas, minInSync: r.MinISR, now: now}
 }
 
-// continuesLeadershipLocked reports whether the next role continues this broker's leadership, so that waiting writers can keep
-// waiting. That requires that this broker leads in both roles and that the epochs are consecutive, because then no other broker
-// can have led in between. Internal topics (which belong to coordinators), mirrors, and partitions that have stopped appends for
-// a hand-over begin a new leadership in each epoch. The caller holds leaderMu.
+// continuesLeadershipLocked reports whether the next role continues this broker's leadership, so that waiting writers can keep waiting.
+// This broker must lead in both roles, and the epochs must be consecutive, because then no other broker can have led in between. The
+// caller holds leaderMu.
+//
+// Three kinds of partitions begin a new leadership in each epoch: partitions of internal topics, which belong to coordinators; mirrors;
+// and partitions that have stopped appends for a hand-over.
 func (p *Partition) continuesLeadershipLocked(next *Role) bool {
 	if p.leader == nil || next.Leader != p.brokerID {
 		return false
@@ -106,14 +108,15 @@ func (p *Partition) beginEpoch(role *Role) error {
 		var start int64
 		logStart := l.LocalStartOffset()
 		start, err = beginLogEpoch(l, role, true)
-		// If the local start offset has moved, a tiered log may have been restarted after its remote segments. The offsets of the
-		// waiting writers would then no longer identify their records.
+		// beginLogEpoch empties a tiered log that does not match its remote segments, and restarts the log where those segments end.
+		// The local start offset then moves. The waiting writers must get an error, because their offsets no longer identify their
+		// records.
 		continues = continues && l.LocalStartOffset() == logStart
 		if err == nil && writesMarkers {
 			err = writeDeletionMarkers(l, p.Partition, role, p.manager.opts.Now())
 			if err != nil {
-				// Without the markers, the log must accept no record, so put it in the follower's role. The call repeats the
-				// epoch that the log already has, so it is not rejected as stale.
+				// Without the markers, the log must accept no record from clients. So give it the follower's role, which rejects their
+				// appends. BecomeFollower fails only for an older epoch, and this is the log's current epoch.
 				_ = l.BecomeFollower(role.LeaderEpoch)
 			}
 		}
@@ -191,9 +194,9 @@ func (p *Partition) close(reason error) {
 	p.Wake()
 }
 
-// Replace replaces the partition's log, for a move to another data directory or for a recopy (see recopy.go). It calls swap while
-// role changes and appends are blocked. To install a new log, swap passes that log to the callback named taken. Replace reports
-// whether swap has done so.
+// Replace replaces the partition's log, for a move to another data directory or for a recopy (see recopy.go). It blocks role changes
+// and appends, and calls swap. swap installs a new log by calling its argument with that log. If swap does not call its argument, the
+// old log stays, and replaced is false.
 func (p *Partition) Replace(swap func(taken func(*log.Log)) error) (replaced bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -18,23 +18,30 @@ import (
 // truncates its log, or copies the whole partition again, which we call a recopy. See also
 // docs/decisions/0011-compaction-and-replicas.md.
 //
-// A follower can miss a tombstone or a marker only where the offsets in the leader's log have a gap. Before it appends across the
-// first gap in a leader epoch, it does a source check: it compares its [log.CompactionBounds] with the leader's. It also checks
-// before it begins or continues a copy from an empty log, because a copy inherits the bounds of the logs from which it is made.
-// After the check it fetches the records again, because the bounds hold only for records that the leader reads after it has
-// reported the bounds.
+// The follower detects the case by a source check. Each log has two offsets, its [log.CompactionBounds], which say how far compaction
+// has got. In a source check, the follower asks for the leader's bounds, and compares them with its own log (see copyState). It then
+// inherits the leader's bounds, because the records that it will copy are compacted as far as the leader's log.
+//
+// The follower does the check in these situations:
+//
+//   - The fetched records have a gap in their offsets, for the first time in this leader epoch. A removed tombstone or marker always
+//     leaves a gap.
+//   - The follower begins to fill an empty log, or continues to fill it in a new leader epoch. The new log must inherit the bounds.
+//
+// After the check, the follower discards the fetched records and fetches them again. The leader may have compacted its log between the
+// fetch and the check, and its bounds would then not be true for the records of that fetch.
 
 // sourceCheck records that a follower has done the source check in a leader epoch. It is immutable.
 //
-// A Barnabas leader removes no further tombstone or marker without asking this replica, so the check holds for the whole leader
-// epoch. A foreign leader, which means Apache Kafka, only keeps them for delete.retention.ms, so the check expires after that
-// time.
+// After the check, a Barnabas leader asks this replica before it removes another tombstone or marker. So the check is valid for the
+// whole leader epoch. An Apache Kafka leader, which we call foreign, does not ask: it removes tombstones and markers after
+// delete.retention.ms. So a check with a foreign leader expires after that time.
 type sourceCheck struct {
 	leaderEpoch int32
 	isForeign   bool      // the leader does not report its bounds
 	began       time.Time // when the copy from a foreign leader began, or caught up
-	// isLastAttempt is true if the previous copy expired, because it took longer than delete.retention.ms. This check then does
-	// not expire, because otherwise the replica might never get in sync.
+	// isLastAttempt is true if the previous check expired before the follower had caught up, so that the copy had to start over. This
+	// check then never expires. Otherwise a replica whose copy always takes longer than delete.retention.ms would never get in sync.
 	isLastAttempt bool
 	hasCaughtUp   bool // the copy has succeeded, so the next copy is a first attempt again
 }
@@ -55,13 +62,14 @@ func isEmpty(l *log.Log) bool { return l.LogEndOffset() == l.LocalStartOffset() 
 
 // copyState holds the offsets that decide whether a follower can continue its log from a leader, or must give up records.
 //
-// For example, a copy that was interrupted below the leader's removedBelow starts over in each new leader epoch, unless the log
-// from which it was copied was clean up to removedBelow. A log of Apache Kafka never counts as clean.
+// For example, the follower's log ends at offset 100, and the leader may have removed tombstones below offset 150. The follower may
+// never get the tombstones between 100 and 150. It can continue only if it has no record that they delete, that is, if cleanBelow is at
+// least 150. That is so if it has copied its records from a Barnabas log that was already compacted up to 150.
 type copyState struct {
 	start, end   int64 // local start offset and log end offset of the follower's log
-	cleanBelow   int64 // the follower's log.CompactionBounds.CleanBelow
+	cleanBelow   int64 // the follower has no record that a tombstone or an abort marker below this offset cancels
 	firstOpenTxn int64 // first offset of the oldest transaction without a marker in the follower's log, or -1
-	removedBelow int64 // the leader's log.CompactionBounds.RemovedBelow
+	removedBelow int64 // the leader may have removed tombstones and markers below this offset
 }
 
 // keepBelow returns the offset below which the follower may keep its records. If that offset is below s.end, the caller truncates
@@ -69,15 +77,15 @@ type copyState struct {
 // may keep no record.
 func (s copyState) keepBelow() (offset int64, mustRecopy bool) {
 	switch {
-	case s.end == s.start, s.end >= s.removedBelow: // the log is empty, or the leader has removed nothing that it still needs
+	case s.end == s.start, s.end >= s.removedBelow: // the follower has no records, or has copied past all that the leader removed
 		return s.end, false
-	case s.cleanBelow < s.removedBelow: // any record may lack a tombstone that the leader has removed
+	case s.cleanBelow < s.removedBelow: // a tombstone that the leader has removed could apply to any record of the follower
 		return s.start, true
 	case s.firstOpenTxn < 0:
 		return s.end, false
 	}
-	// The follower has an open transaction. This leader may have compacted further than the leader from which the follower copied
-	// it, and may have removed the transaction together with its marker. The transaction would then never end here.
+	// The follower has records of a transaction, but not its marker. The leader may have removed that marker, and the transaction would
+	// then stay open here for ever. So the follower gives up its records from the start of the transaction on, and fetches them again.
 	return max(s.firstOpenTxn, s.start), s.firstOpenTxn <= s.start
 }
 
@@ -106,8 +114,8 @@ func (p *followedPartition) needsSourceCheck(response *kmsg.FetchResponseTopicPa
 	case gapEnd < 0:
 		return false
 	case end >= response.HighWatermark && p.isInSync(p.brokerID):
-		// These records are not committed yet, so the leader has not compacted them. The gap has another cause: a mirror receives
-		// records with gaps from its source.
+		// These records are not committed yet, so the leader has not compacted them, and the gap is harmless. Such a gap occurs in a
+		// mirror topic (see mirror.go), which copies records from another cluster and keeps their offsets.
 		return false
 	}
 	return check == nil || check.hasExpired(l, now()) || gapEnd > l.CompactionBounds().RemovedBelow
@@ -152,8 +160,8 @@ func countLegacyRecords(batch []byte, h protocol.RecordBatch) (count int64) {
 	return count
 }
 
-// checksPerRequest is the most partitions in one DescribeCompaction request. It keeps the request below the size limit of
-// BarnabasAdmin, even with the longest topic names.
+// checksPerRequest is the most partitions in one DescribeCompaction request. That request is sent through the BarnabasAdmin API, and
+// must stay below the size limit of that API even with the longest topic names.
 const checksPerRequest = 500
 
 // checkSources does the source check for the partitions for which needsSourceCheck was true. The partitions share their requests
@@ -177,8 +185,9 @@ func (f *fetcher) checkSources(ctx context.Context, unchecked []fetchedPartition
 				checks[i], errs[i] = &sourceCheck{leaderEpoch: p.leaderEpoch}, p.checkSource(states[i])
 			}
 		}
-		// The inherited bounds must be on the disk before any record is appended. This is a second loop, so that the first
-		// SyncBounds writes the bounds of all logs in its data directory.
+		// The inherited bounds must be on the disk before any record is appended. SyncBounds writes one file with the bounds of all
+		// logs in a data directory. So the loop above has changed all bounds first, and this loop needs only one write for each
+		// directory.
 		for i, p := range group {
 			if errs[i] == nil {
 				errs[i] = p.withFollowerLog((*log.Log).SyncBounds)
@@ -262,8 +271,9 @@ func (p *followedPartition) dropUnsafeRecords(removedBelow int64) error {
 	return p.manager.beginRecopy(p.Partition, p.leaderEpoch)
 }
 
-// rewind truncates the log to offset. It also cancels a move to another data directory. The move would not notice the truncation,
-// because the leader epochs of the removed batches match the leader's, and its log could keep those batches.
+// rewind truncates the log to offset. If the log is being moved to another data directory, rewind also cancels that move, because the
+// copy in the other directory could keep the removed batches. A move detects a truncation only by a difference in the leader epochs.
+// Here there is no difference, because the follower fetches the same offsets again, with the same epochs.
 func (p *followedPartition) rewind(l *log.Log, offset int64) error {
 	_, truncateErr := l.TruncateTo(offset, p.leaderEpoch) // the truncation may take effect despite an error
 	if err := p.manager.opts.Logs.DeleteFuture(p.TopicPartition); err != nil && !errors.Is(err, log.ErrUnknownLog) {
@@ -309,8 +319,9 @@ func (m *Manager) beginRecopy(p *Partition, leaderEpoch int32) error {
 	return err
 }
 
-// noteCaughtUp records on the disk that the log has reached the leader's high watermark, so that an old log from before a recopy
-// never returns to service. It must be called before the fetch that can let the replica join the ISR.
+// noteCaughtUp records on the disk that the log has reached the leader's high watermark. From then on, the old log that a recopy has
+// set aside never returns to service (see endRecopy). noteCaughtUp must be called before the fetch that can let the replica join the
+// ISR.
 func (p *followedPartition) noteCaughtUp(now time.Time) error {
 	if p.hasCaughtUp {
 		return nil

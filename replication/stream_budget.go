@@ -3,20 +3,22 @@ package replication
 import "time"
 
 const (
-	// A stream spends at most 1/usualDivisor of its time on compression. If CPU time is short, all streams of a broker together
-	// spend at most 1/shortageDivisor.
+	// Usually each stream may spend a third of the time on compression. If CPU time is short, all streams of a broker together may
+	// spend only a tenth.
 	usualDivisor    = 3
 	shortageDivisor = 10
-	// maxCompressionBurst limits the unused time that a stream can save up. It also limits the time that a stream can owe, which
-	// would be large after a pause of the process during a compression.
+	// maxCompressionBurst limits a compressionBudget in both directions. An idle stream cannot save up more time than this. And the
+	// budget never falls below the negative of this value, even if the process was paused in the middle of a compression.
 	maxCompressionBurst = 50 * time.Millisecond
-	// behindAfter is how long every frame must have been too small for the waiting records before a stream counts as behind.
+	// behindAfter is the time after which a stream counts as behind, if it has had more records to send than fit into each frame.
 	behindAfter = 100 * time.Millisecond
 )
 
 // compressionBudget is the time that a stream may still spend on compression. While the budget is negative, the stream sends
-// uncompressed. The budget is in wall-clock time, so it includes waits for a CPU. A stream that is behind gets the same small
-// budget as under a shortage of CPU, because its follower may be short of CPU.
+// uncompressed. The budget is in wall-clock time, so it includes waits for a CPU.
+//
+// If a stream is behind (see behindAfter), the reason may be that its follower is short of CPU time. So the budget then grows as slowly
+// as if this broker were short of CPU time.
 type compressionBudget struct {
 	left         time.Duration
 	earnedAt     time.Time

@@ -32,11 +32,11 @@ type StreamCompression interface {
 }
 
 const (
-	// maxCompressedRecords is the largest size of one partition's records in a frame that is compressed. It leaves room in
-	// protocol.MaxSectionBytes for the rest of the frame.
+	// maxCompressedRecords limits the records of one partition in one frame that are compressed. If they are larger, they are sent
+	// uncompressed. The limit leaves room in protocol.MaxSectionBytes for the rest of the frame.
 	maxCompressedRecords = protocol.MaxSectionBytes - 2*streamFrameBytes
-	// bulkBytes is the size from which a partition's records in a frame are sent uncompressed, by sendfile, if CPU time is short.
-	// Such a partition may be running at its highest rate.
+	// bulkBytes applies while CPU time is short. If a partition has at least this many bytes for one frame, they are sent uncompressed,
+	// by sendfile. Such a partition may be running at its highest rate, and compression would slow it down.
 	bulkBytes = streamFrameBytes / 4
 	// sampleBytes is the size of a sample: after compressing this much of a topic, the stream checks whether it has shrunk.
 	sampleBytes = 32 << 10
@@ -60,8 +60,8 @@ type streamCompressor struct {
 	follower int32
 	granted  atomic.Uint32 // how many histories the follower has memory for; StreamSender.Receive sets it
 
-	// isShortOfCPU is the last result of rules.IsShortOfCPU. That call takes time too, so choose makes it only for records that
-	// it would otherwise compress.
+	// isShortOfCPU is the last result of rules.IsShortOfCPU. That method itself costs CPU time, so choose calls it only when it is
+	// about to compress records.
 	isShortOfCPU bool
 
 	budget    compressionBudget
@@ -261,9 +261,10 @@ func (t *compressedTopic) releaseHistory() {
 	}
 }
 
-// appendSection appends the topic's messages to a frame as a compressed section. It appends them uncompressed if compression
-// fails or does not make them shorter. With a history, it sends the section even if that is longer: the leader's copy of the
-// history now contains these bytes, so the follower's copy must get them too.
+// appendSection appends the topic's messages to a frame as a compressed section. If compression fails, it appends them uncompressed.
+//
+// It does the same if compression does not make them shorter, unless the topic has a history. Compressing has added the messages to the
+// leader's copy of that history, and only a section adds them to the follower's copy too.
 func (t *compressedTopic) appendSection(frame []byte, pieces *compress.Pieces) []byte {
 	content := *t.messages
 	section := protocol.StreamSection{Size: uint32(len(content)), Checksum: sectionChecksum(content)}

@@ -14,9 +14,9 @@ var (
 	errNotSubscribed     = errors.New("the follower is not in sync, or has begun to copy the partition in another way")
 )
 
-// activate asks the partition's [leader] state machine to accept a subscription. The subscription's offset then counts as the
-// follower's proven offset. If the state machine does not accept it, activate still succeeds, and addMessage ends the
-// subscription.
+// activate asks the partition's [leader] state machine to accept a subscription. If the state machine accepts it, the subscription's
+// offset counts as the follower's proven offset. A rejection by the state machine is not an error here: addMessage, which runs next,
+// notices it and returns the error.
 func (s *StreamSender) activate(sub *subscription) error {
 	asked := &sub.asked
 	p := s.manager.GetByID(asked.TopicID, asked.Partition)
@@ -37,8 +37,8 @@ func (s *StreamSender) activate(sub *subscription) error {
 		s.endAndNotify(earlier, errNotSubscribed)
 	}
 	p.stepLeader(asked.LeaderEpoch, s.eventOf(subscribed, sub, asked, s.manager.opts.Now()), 0)
-	// Check again, because the log of a mirror may have been truncated since the first check. A truncation from now on ends the
-	// subscription in the state machine.
+	// Check again, because the leader of a mirror topic can truncate its log (see TruncateMirror), and may have done so since the first
+	// check. A later truncation needs no check here, because it ends the subscription in the state machine.
 	if !continuesLog(l, asked) {
 		return errMayDiverge
 	}

@@ -68,8 +68,8 @@ type streamReceiver struct {
 
 // streamedPartition is the receiver's state for one partition in one leader epoch.
 //
-// Invariant: the receiver never acknowledges an offset above the field end, which only its own appends raise. It must not
-// acknowledge the log end offset instead: after a new command, the log may end with records from another leader.
+// Invariant: the receiver acknowledges no offset above the field end, which only the receiver's own appends raise. The log end offset
+// would not be safe to acknowledge: after a new command, the log may end with records from another leader.
 type streamedPartition struct {
 	*Partition
 	leaderEpoch int32
@@ -185,7 +185,7 @@ func (r *streamReceiver) tick() error {
 		if err != nil || l.Err() != nil || l.LocalStartOffset() != p.logStart {
 			changed = append(changed, p)
 		} else if p.isAccepted && l.LeaderEpoch() == p.leaderEpoch {
-			r.noteLeaderStart(p, l) // an earlier attempt may have failed, or tiering may have ended
+			r.noteLeaderStart(p, l) // raising the start offset may have failed earlier, or be possible now that the topic is no longer tiered
 		}
 	}
 	slices.SortFunc(changed, compareStreamed)
@@ -214,9 +214,11 @@ func (r *streamReceiver) noteLeaderStart(p *streamedPartition, l *log.Log) {
 	}
 }
 
-// followLogStarts raises the log start offsets of the partitions in startsDue. It does not hold mu while it writes them to the
-// disk, so frames are still processed, and the changes in those frames share the next write. It reports an offset to the leader
-// only after the write, because that report lets the leader respond to DeleteRecords.
+// followLogStarts raises the log start offsets of the partitions in startsDue. It releases mu while it writes the offsets to the disk,
+// so that frames are still processed. Offsets that arrive during the write are written together by the next call.
+//
+// The leader responds to DeleteRecords when its followers have reported the new offset. So an offset is reported only after it is on
+// the disk.
 func (r *streamReceiver) followLogStarts() error {
 	var starts logStartChanges
 	r.mu.Lock()
@@ -404,9 +406,9 @@ var (
 	errLogChanged        = errors.New("the log does not end where the stream has left it")
 )
 
-// append applies a message to its partition. It returns an error unless the log has taken the whole message, and the caller then
-// ends the subscription. Continuing would lose records silently: a log accepts gaps between offsets, so it would take the next
-// message although records before it are missing.
+// append applies a message to its partition. If the log has not taken the whole message, append returns an error, and the caller must
+// end the subscription. Otherwise records would be lost silently: a log accepts gaps between offsets, so it would take the next message
+// although records before it are missing.
 func (r *streamReceiver) append(p *streamedPartition, m *protocol.LeaderMessage) error {
 	if m.IsEnd {
 		return errSubscriptionEnded

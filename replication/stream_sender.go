@@ -55,8 +55,8 @@ type StreamSender struct {
 	// Used only by Receive.
 	byNumber   map[uint32]*subscription
 	lastSerial int64
-	// peak is the highest value of unreleased so far. The peak is what counts against maxSubscriptions, because maps do not
-	// shrink.
+	// peak is the highest value of unreleased so far. maxSubscriptions limits the peaks and not the current numbers, because a Go map
+	// keeps its memory after its entries are deleted.
 	peak int64
 
 	mu        sync.Mutex      // a leaf
@@ -65,7 +65,7 @@ type StreamSender struct {
 
 	// Used only by the goroutine that sends.
 	queue       []*subscription              // subscriptions that may have something to send, in the order of service
-	early       map[*subscription]struct{}   // subscriptions that wait for this broker to get a command
+	early       map[*subscription]struct{}   // subscriptions for a leader epoch that this broker does not know yet
 	active      map[*Partition]*subscription // at most one subscription for each partition
 	applied     int64                        // streamSenders.applied when the early subscriptions were last queued
 	uncommitted int                          // the number of subscriptions for which isUncommitted is true
@@ -91,7 +91,7 @@ type subscription struct {
 
 	// Used only by the goroutine that sends.
 	highWatermark, logStart int64 // as last sent; -1 before the first message
-	isUncommitted           bool  // the follower has been sent records above the last high watermark that it was sent
+	isUncommitted           bool  // records have been sent, but no high watermark that covers them yet
 	isQueued                bool  // Invariant: true while it is in StreamSender.queue
 	isEnded, isReleased     bool
 }
@@ -301,8 +301,8 @@ func (s *StreamSender) NextFrame() *StreamFrame {
 	s.compressor.begin(s.sentAt, hasBacklog)
 	f := &s.frame
 	clear(f.Records)
-	// Only a large compressed section makes the buffer this large. Drop it, because no memory pool accounts for such a buffer in
-	// each stream.
+	// Drop a buffer that a large compressed section has made this large. Otherwise each stream could keep such a buffer, and no memory
+	// pool would account for it.
 	if cap(f.Bytes) > 2*streamFrameBytes {
 		f.Bytes = nil
 	}
@@ -340,8 +340,8 @@ func (s *StreamSender) queueChanges() (isPinged bool) {
 	s.requested, s.isPinged = nil, false
 	s.mu.Unlock()
 
-	// If commands have been applied, try the early subscriptions again. The counter is read before any partition is looked up. So
-	// if a lookup just misses a command, the counter changes afterwards, and the next frame tries again.
+	// If commands have been applied, try the early subscriptions again. We read the counter before activate looks up the partitions. So
+	// if a command is applied just after a lookup, the counter differs again at the next frame, and that frame repeats the lookup.
 	if applied := s.manager.senders.applied.Load(); applied != s.applied {
 		s.applied = applied
 		bySerial := func(a, b *subscription) int { return cmp.Compare(a.id.serial, b.id.serial) }

@@ -20,7 +20,8 @@ const (
 	streamRetry = time.Second
 	// passOnPeriod is how often a busy fetcher looks for partitions that belong in a stream or in another fetcher.
 	passOnPeriod = 100 * time.Millisecond
-	// steadyStreamAge is how long a stream must have lasted for its end to reset the backoff before the next attempt.
+	// steadyStreamAge is the age at which a stream counts as a success. If an older stream ends, the backoff for opening the next
+	// stream starts again at its shortest pause.
 	steadyStreamAge = 10 * time.Second
 )
 
@@ -64,9 +65,11 @@ func (f *fetcher) passOnPartitions() {
 	}
 }
 
-// triesStreamFirst makes a new fetcher in a large cluster wait for its stream before it connects, if all its partitions are empty
-// and in sync. The partitions then go directly to the stream. A new topic thus costs one login for each pair of brokers instead
-// of two. triesStreamFirst reports whether the fetcher must build its request again.
+// triesStreamFirst saves a login in a large cluster. Normally a new fetcher connects and fetches, and then opens a stream, which needs
+// a second login. If all its partitions are empty and in sync, as for a new topic, that fetch is not needed. The fetcher then waits for
+// the stream instead of connecting, and passes the partitions directly to the stream.
+//
+// triesStreamFirst reports whether the fetcher must build its request again.
 func (f *fetcher) triesStreamFirst(ctx context.Context) bool {
 	if !f.maySkipFetch {
 		return false
@@ -241,8 +244,8 @@ func (fs *fetcherSet) replaceStream(source Source, next *streamReceiver, reason 
 	}
 	slot.failures++
 	slot.retryAt = now.Add(pace.Backoff{First: passOnPeriod, Max: time.Minute}.After(slot.failures))
-	// This is no warning, because the fetcher itself reports a leader that cannot be reached. A stream is tried again only after
-	// a successful fetch, so repeated failures mean that the leader is reachable but serves no stream.
+	// Log at the level Info, because replication still works. A stream is tried again only after a successful fetch, so repeated
+	// failures mean that the leader is reachable but serves no stream. If the leader is unreachable, the fetcher logs a warning.
 	if shouldLogFailure(slot.failures) {
 		opts.Logger.Info("replicating by Fetch: the leader serves no replica stream", "broker", source.Broker,
 			"failures", slot.failures, "err", reason)

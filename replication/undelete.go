@@ -40,8 +40,8 @@ func (m *Manager) undeleteLogs(commands []Command) {
 // topic was deleted, it could not write the marker, and the outcome was stored in the metadata instead. Transactions without such
 // an outcome stay open.
 //
-// The markers must precede any new record. Otherwise the producer's next marker would commit or abort the old records together
-// with the new records.
+// The markers must precede any new record. Otherwise the producer's next transaction would join the old, open transaction in this log,
+// and one marker would commit or abort the records of both.
 //
 // Each new leader calls this function, because the markers of the previous leader may not have been replicated.
 func writeDeletionMarkers(l *log.Log, partition int32, role *Role, now time.Time) error {

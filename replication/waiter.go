@@ -27,9 +27,9 @@ type waiterEntry struct {
 	next, prev *waiterEntry
 }
 
-// Wait registers a waiter with partitions, which then report their growth to it. wake is called at most once, with no lock
-// held, and must not block. It is called when the number of bytes given by missing has become readable, when a partition's
-// leadership changes, or by Fire.
+// Wait registers a waiter with partitions, which then report their growth to it. wake is called at most once, with no lock held, and
+// must not block. The argument missing is the number of bytes to wait for. wake is called when that many have become readable, when a
+// partition's leadership changes, or by Fire.
 //
 // After Wait, the caller must check how many bytes are already available. It then calls Cancel if there are enough, and
 // otherwise passes the number to AddAvailable.
