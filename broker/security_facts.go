@@ -16,6 +16,7 @@ func (b *Broker) SecurityFacts() *facts.Broker {
 		TopicCount:         b.Image().TopicCount(),
 		Weaknesses:         c.Weaknesses(),
 		KeepsPasswordTimes: b.opts.Store.Supports(metadata.PasswordTimes) == nil,
+		CannotEncrypt:      b.opts.Store.Supports(metadata.Encryption) != nil,
 		HidesTokenSecrets:  b.security.Tokens().HideHMAC,
 	}
 	var superUsers []string

@@ -16,7 +16,8 @@ type Broker struct {
 	Passwords  []Password     `json:"-"`
 	// KeepsPasswordTimes is false if ZooKeeper or controllers of Apache Kafka keep the metadata.
 	KeepsPasswordTimes bool
-	TopicCount         int // includes the topics that the user may not describe
+	CannotEncrypt      bool // the metadata store keeps no keys, so a broker with a key would not start
+	TopicCount         int  // includes the topics that the user may not describe
 
 	HidesTokenSecrets bool // barnabas.delegation.token.hide.hmac
 	// Tokens has the delegation tokens of super users, and then those that a user has created for another. It has at most

@@ -225,6 +225,11 @@ func (r *Report) checkOldPasswords() {
 
 func (r *Report) checkEncryption(c *cluster) {
 	plain := slices.DeleteFunc(slices.Clone(r.Topics), func(t Topic) bool { return t.Internal || t.Encrypted == nil || *t.Encrypted })
+	if len(plain) > 0 && slices.ContainsFunc(c.brokers, func(b *facts.Broker) bool { return b.CannotEncrypt }) {
+		r.add(Finding{Kind: "encryption", Text: "The records of " + ops.FormatCount(len(plain), "topic") + " are not encrypted at rest.",
+			Advice: "Barnabas encrypts them only with its own controllers. Use encrypted disks, or move the metadata with barnabas migrate."})
+		return
+	}
 	if len(plain) > 0 && slices.ContainsFunc(c.brokers, func(b *facts.Broker) bool { return !b.EncryptionKey }) {
 		r.add(Finding{Kind: "encryption", Text: "The cluster has no key, so the records of " + ops.FormatCount(len(plain), "topic") + " are not encrypted at rest.",
 			Advice: "Write a key with barnabas key create FILE, set barnabas.encryption.key.file on all nodes, restart them, and run barnabas key status."})

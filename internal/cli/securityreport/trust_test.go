@@ -81,3 +81,17 @@ func TestEachWayToASuperUserIsAFinding(t *testing.T) {
 		t.Errorf("a safe cluster has %+v, and the ACLs %q", r.Findings, r.OtherACLs)
 	}
 }
+
+// A broker on ZooKeeper does not start with a key, so that advice would stop the cluster.
+func TestKeyIsAdvisedOnlyWhereABrokerAcceptsOne(t *testing.T) {
+	for _, cannotEncrypt := range []bool{false, true} {
+		c := safeCluster()
+		c.topics = []Topic{{Name: "orders", Encrypted: new(false)}}
+		c.brokers[0].EncryptionKey, c.brokers[0].CannotEncrypt = false, cannotEncrypt
+		findings := c.report(time.Now(), Limits{}).Findings
+		advisesKey := slices.ContainsFunc(findings, func(f Finding) bool { return strings.Contains(f.Advice, "barnabas key create") })
+		if advisesKey == cannotEncrypt {
+			t.Errorf("the store cannot encrypt: %v; findings: %+v", cannotEncrypt, findings)
+		}
+	}
+}
