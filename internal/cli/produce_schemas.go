@@ -50,7 +50,9 @@ type schemaEncoder struct {
 
 	keys, values *serde.Codec // nil without these flags
 	file         *serde.ProtoFile
-	schemas      *serde.Schemas // nil until an edited line needs it
+	schemas      *serde.Schemas // nil until a decoded line needs it
+
+	unavailable map[serde.Name]bool // schemas that the target's registry lacks, or has failed to send
 }
 
 func (w *schemaEncoder) addFlags(f *cmdline.FlagSet) {
@@ -62,7 +64,7 @@ func (w *schemaEncoder) addFlags(f *cmdline.FlagSet) {
 
 // fetchSchemas reads the schemas that the flags name.
 func (w *schemaEncoder) fetchSchemas(e *env, topic string, isJSON bool) (err error) {
-	w.e = e
+	w.e, w.unavailable = e, map[serde.Name]bool{}
 	usesRegistry := w.valueSchema != "" || w.keySchema != ""
 	hasIdleMessage := w.proto.message != "" && w.valueSchema == "" && w.proto.file == ""
 	switch {
@@ -185,8 +187,30 @@ func (w *schemaEncoder) encodePart(r *kgo.Record, line []byte, p linePart) ([]by
 		return w.encodeNew(r, p, p.text)
 	case isTextEdited:
 		return w.edit(p)
+	case !w.hasOtherMeaning(p):
+		return p.Data, nil
+	case p.codec != nil:
+		return w.encodeNew(r, p, p.text)
 	}
-	return p.Data, nil
+	return nil, fmt.Errorf("in this registry, the schema %s does not decode the %s to its %[2]sJson, as if the line came from another "+
+		"registry: use --%[2]s-schema to encode %[2]sJson anew", p.Schema, p.name)
+}
+
+// hasOtherMeaning reports whether the target's consumers would read the bytes of an unedited part as something other than its JSON.
+// That happens if the line comes from another cluster, whose registry has given the same id to a different schema.
+//
+// If the target's registry does not have the id, or there is no registry, the bytes cannot be misread, or are not for this registry.
+// They are then written as they are.
+func (w *schemaEncoder) hasOtherMeaning(p linePart) bool {
+	if p.file != nil || !p.HasSchema() || w.unavailable[p.Schema] {
+		return false
+	}
+	converter, err := w.converterOf(p)
+	if err != nil {
+		w.unavailable[p.Schema] = true // otherwise each line would wait for a registry that does not respond
+		return false
+	}
+	return !replay.Matches(converter, p.Part, p.text)
 }
 
 // isUnambiguous reports whether package json has read a line without dropping a field or replacing a character. It copies

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -21,17 +22,27 @@ type Converter interface {
 // Edit returns the bytes for JSON that a person may have edited. If it still says what the part says, these are the part's
 // own bytes: a value has many encodings, and a key with another one would be another key.
 func Edit(c Converter, part serde.Part, text []byte) ([]byte, error) {
-	if old, err := c.Decode(part, serde.MaxBytes); err == nil {
-		before, err1 := document.ParseData(old)
-		after, err2 := document.ParseData(text)
-		if err1 == nil && err2 == nil && isSame(&before, &after) {
-			return part.Data, nil
-		}
+	if Matches(c, part, text) {
+		return part.Data, nil
 	}
 	if c.HidesFields(part) {
 		return nil, errors.New("the data has fields that the schema lacks, and an edit would drop them")
 	}
 	return c.Replace(part, text)
+}
+
+// Matches reports whether the converter decodes the bytes of a part to the given JSON, apart from its notation.
+func Matches(c Converter, part serde.Part, text []byte) bool {
+	decoded, err := c.Decode(part, serde.MaxBytes)
+	if err != nil {
+		return false
+	}
+	if bytes.Equal(decoded, text) {
+		return true
+	}
+	ofBytes, err1 := document.ParseData(decoded)
+	ofText, err2 := document.ParseData(text)
+	return err1 == nil && err2 == nil && isSame(&ofBytes, &ofText)
 }
 
 // ChangesBinaryField reports whether edited JSON has other bytes in the place of a binary field of a part. A replacement of
