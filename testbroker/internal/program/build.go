@@ -21,10 +21,17 @@ func buildOnce(s source, dir string) (string, error) {
 	if runtime.GOOS == "windows" {
 		path += ".exe"
 	}
+	// The stamp includes the program's size. A full disk or a restored CI cache can leave a truncated program, which would crash.
+	presentStamp := func() string {
+		info, err := os.Stat(path)
+		if err != nil {
+			return "no program"
+		}
+		return fmt.Sprint(s.stamp, " ", info.Size())
+	}
 	isUpToDate := func() bool {
 		stamp, _ := os.ReadFile(stampFile)
-		_, err := os.Stat(path)
-		return err == nil && string(stamp) == s.stamp
+		return string(stamp) == presentStamp()
 	}
 	if isUpToDate() {
 		return path, nil
@@ -61,7 +68,7 @@ func buildOnce(s source, dir string) (string, error) {
 	if err := os.Rename(built, path); err != nil {
 		return "", err
 	}
-	return path, os.WriteFile(stampFile, []byte(s.stamp), 0o644)
+	return path, os.WriteFile(stampFile, []byte(presentStamp()), 0o644)
 }
 
 // announce tells the user why the tests have not begun. For a list of packages, go test shows standard error only afterwards, and

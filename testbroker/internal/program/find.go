@@ -1,6 +1,7 @@
 package program
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -8,6 +9,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"time"
 )
 
 // variable names a program that is used whatever its version is.
@@ -135,9 +137,16 @@ func identify(path string) string {
 	return fmt.Sprintf("%s %d %d", target, info.Size(), info.ModTime().UnixNano())
 }
 
-// versionOf returns the version that a program reports, or "" if it reports none.
+// versionTimeout keeps a program on the PATH that hangs from blocking the tests without a message. It is a variable for tests.
+var versionTimeout = 20 * time.Second
+
+// versionOf returns the version that a program reports, or "" if it reports none within versionTimeout.
 func versionOf(path string) string {
-	out, err := exec.Command(path, "version").Output()
+	ctx, cancel := context.WithTimeout(context.Background(), versionTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, path, "version")
+	cmd.WaitDelay = time.Second // a child of a script could keep the output open
+	out, err := cmd.Output()
 	words := strings.Fields(string(out))
 	if err != nil || len(words) < 2 || words[0] != "barnabas" {
 		return ""

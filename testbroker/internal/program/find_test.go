@@ -294,6 +294,29 @@ func TestCloneIsBuiltAgainOnlyAfterAChange(t *testing.T) {
 }
 
 // With -trimpath, or in a vendor directory, the name of the module's directory does not say where the module has come from.
+func TestTruncatedProgramIsBuiltAgain(t *testing.T) {
+	m := newMachine(t)
+	path, _ := m.find(m.path("clone/testbroker"))
+	if err := os.Truncate(path, 1000); err != nil {
+		t.Fatal(err)
+	}
+	if path, _ := m.find(m.path("clone/testbroker")); !strings.HasSuffix(m.run("app", path), "first") {
+		t.Error("the program does not run")
+	}
+}
+
+func TestProgramThatHangsHasNoVersion(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "barnabas")
+	if err := os.WriteFile(path, []byte("#!/bin/sh\nexec sleep 3600\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	defer func(before time.Duration) { versionTimeout = before }(versionTimeout)
+	versionTimeout = 100 * time.Millisecond
+	if version := versionOf(path); version != "" {
+		t.Errorf("the version is %q", version)
+	}
+}
+
 func TestGoIsAskedForTheSource(t *testing.T) {
 	m := newMachine(t)
 	check := func(moduleDir, want string) {
