@@ -106,12 +106,14 @@ func (b *Broker) createTopics(ctx context.Context, topics []Topic) error {
 		}
 		records = append(records, own...)
 	}
+	admin := kadm.NewClient(client)
+	admin.SetTimeoutMillis(int32(awaitTimeout.Milliseconds())) // thousands of partitions can take longer than the default
 	for _, t := range topics {
 		configs := map[string]*string{}
 		for key, value := range t.Configs {
 			configs[key] = &value
 		}
-		if created, err := kadm.NewClient(client).CreateTopic(ctx, cmp.Or(t.Partitions, -1), cmp.Or(t.Replicas, -1), configs, t.Name); err != nil {
+		if created, err := admin.CreateTopic(ctx, cmp.Or(t.Partitions, -1), cmp.Or(t.Replicas, -1), configs, t.Name); err != nil {
 			return fmt.Errorf("create topic %s: %w %s", t.Name, err, created.ErrMessage)
 		}
 	}
