@@ -87,6 +87,9 @@ func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, ther
 	case t.source == nil:
 		return nil
 	case len(there.Partitions) != int(t.Partitions):
+		if t.onExisting == rejectExisting { // the usual advice is --append, which needs the same number too
+			t.advice = "Delete it there."
+		}
 		return t.cannotWriteError(fmt.Sprintf("the number of partitions is %d in the source, and %d in the target", t.Partitions, len(there.Partitions)))
 	default:
 		t.settings, err = target.topicSettings(ctx, t.Name)

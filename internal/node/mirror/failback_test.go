@@ -383,7 +383,7 @@ func TestFailbackNamesTheGroupsThatLoseTheirOffsets(t *testing.T) {
 			here.run("group reset-offsets workers --share -t orders --to-offset 1 -x")
 			for _, execute := range []string{"", " -x"} {
 				out := here.run(line + " --save-to " + t.TempDir() + execute)
-				contains(t, out, "group own loses its offset in orders-0")
+				contains(t, out, "group own loses its offset in orders-0, which is 1")
 				contains(t, out, "group unread loses its offset in orders-0")
 				contains(t, out, "share group workers loses its offset in orders-0")
 			}

@@ -188,8 +188,8 @@ func (s step) summarize(all []coordinator.Beyond, kind, tense string) (notes []a
 		text := fmt.Sprintf("the offset of %s %.250s in %s-%d %s lowered from %d to %d%s",
 			kind, first.Group, t.Name, first.Partition, tense, first.Offset, first.End, more)
 		if t.isDropped {
-			text = fmt.Sprintf("%s %.250s loses its offset in %s-%d%s, because the topic is copied anew; "+
-				"it gets another one only if the mirror copies one from the source", kind, first.Group, t.Name, first.Partition, more)
+			text = fmt.Sprintf("%s %.250s loses its offset in %s-%d, which is %d%s, because the topic is copied anew; "+
+				"it gets another one only if the mirror copies one from the source", kind, first.Group, t.Name, first.Partition, first.Offset, more)
 		}
 		notes = append(notes, adminapi.GroupNote{Group: first.Group, Topic: t.Name, Text: text})
 	}

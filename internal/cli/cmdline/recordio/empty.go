@@ -48,7 +48,7 @@ func (c *consumer) explainWait() {
 	}
 	hint := "waiting for new records; --from-beginning also reads the earlier ones"
 	if c.o.Group != "" {
-		hint = "waiting for new records of the group; a new group starts at the end, unless it has --from-beginning"
+		hint = "reading from the group's offsets, then waiting for new records; a new group starts at the end, unless it has --from-beginning"
 	}
 	fmt.Fprintf(c.e.Stderr, "barnabas: %s (Ctrl-C stops)\n", hint)
 }
