@@ -81,8 +81,8 @@ func availableCPUs() float64 {
 	return count
 }
 
-// cgroupCPULimit returns the lowest CPU limit, in processors, of a control group and its parents. The result never exceeds the argument
-// most.
+// cgroupCPULimit returns the lowest CPU limit, in processors, of a control group and its parents. The last argument is an upper bound for
+// the result, and is returned if no group has a lower limit.
 func cgroupCPULimit(root, group string, most float64) float64 {
 	for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
 		if content, err := os.ReadFile(filepath.Join(root, dir, "cpu.max")); err == nil { // "150000 100000", or "max 100000"

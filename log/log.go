@@ -359,8 +359,8 @@ func (l *Log) LocalStartOffset() int64 { return l.logStartOffset.Load() }
 // HighWatermark is the first offset not known to be on every in-sync replica.
 func (l *Log) HighWatermark() int64 { return l.highWatermark.Load() }
 
-// LastStableOffset is the lower of the high watermark and the first offset of the
-// oldest open transaction.
+// LastStableOffset is the lower of the high watermark and the first offset of the oldest unstable transaction. A transaction is unstable
+// while it is open, and after that until its commit or abort marker is below the high watermark.
 func (l *Log) LastStableOffset() int64 {
 	highWatermark := l.highWatermark.Load()
 	if unstable := l.firstUnstable.Load(); unstable >= 0 && unstable < highWatermark {
@@ -412,8 +412,9 @@ func (l *Log) RaiseHighWatermark(offset int64, leaderEpoch int32) bool {
 	return true
 }
 
-// updateFirstUnstableLocked recomputes the first offset of the oldest open transaction. It is called after the high
-// watermark, the log start offset or the producer state has changed.
+// updateFirstUnstableLocked recomputes l.firstUnstable: the first offset of the oldest transaction that is open, or whose marker is not yet
+// below the high watermark. The value is at least the local start offset, or -1 if there is no such transaction. The function is called
+// after the high watermark, the log start offset or the producer state has changed.
 func (l *Log) updateFirstUnstableLocked() {
 	if l.producers == nil {
 		if l.producersLost {

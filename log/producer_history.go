@@ -6,38 +6,44 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
 )
 
-// A start and a replica that catches up learn of producers from the history of a log (see package producer). Two bounds keep the
-// expired ones from filling the memory, and both spare the producers with the highest offsets:
+// When a broker starts, or a replica catches up, the log rebuilds its producer state from old batches. These batches are called the history
+// of the log (see history.go in package producer). They can name many producers that expired long ago. Two limits keep those producers from
+// filling the memory. Both limits keep the producers that wrote last, that is, those with the highest offsets:
 //
-//  1. Each log drops those beyond Manager.historyLimit while it reads.
-//  2. Thousands of logs would still keep too many. So all logs together keep Manager.maxExpiredProducers, and the logs with the most
-//     lose them first. A log with a backfill thus keeps more than an equal part if other logs have few.
+//  1. While a log reads its history, it drops the expired producers that exceed Manager.historyLimit.
+//  2. With thousands of logs, that would still be too many. So all logs together keep at most Manager.maxExpiredProducers, and the
+//     logs with the most expired producers drop them first. If the other logs have few, one log can thus keep more than an equal
+//     share. That helps a log in which clients are writing records with old timestamps (a backfill), whose producers only look expired.
 
 const (
-	// A log keeps at least minHistoryProducers of its latest old producers, and maxHistoryProducers if the memory allows that.
+	// A log keeps the expired producers that wrote last: at least minHistoryProducers of them, and up to maxHistoryProducers if there is
+	// enough memory.
 	minHistoryProducers = 8
 	maxHistoryProducers = 4096
 
-	// historyDivisor gives the part of the limit that all logs together keep. crowdedHistoryDivisor applies while new producers need
-	// the memory.
+	// All logs together keep at most Manager.maxProducers / historyDivisor old producers from their history. While new producers need the
+	// memory, crowdedHistoryDivisor is used instead.
 	historyDivisor        = 4
 	crowdedHistoryDivisor = 16
 
-	// Even if the limit is high, all logs together keep only so many expired producers. Otherwise a start would need many times the
-	// memory of the running broker, which had none of them.
+	// Even if Manager.maxProducers is high, all logs together keep at most expiredProducersPerNode expired producers, plus
+	// expiredProducersPerLog for each log. Otherwise a broker would need many times more memory after a restart than before it, when it had
+	// already removed the expired producers.
 	expiredProducersPerNode = 40_000
 	expiredProducersPerLog  = 64
 )
 
-// maxExpiredProducers returns how many expired producers of their history all logs together keep.
+// maxExpiredProducers returns how many expired producers from their history all logs together may keep.
 func (m *Manager) maxExpiredProducers() int {
 	return min(m.maxProducers()/historyDivisor, expiredProducersPerNode+expiredProducersPerLog*int(m.producerLimit.logCount.Load()))
 }
 
-// producerTime returns the time for a census.
+// producerTime returns the timestamps up to which a producer counts as expired or as idle. They are used for the history, and for a census,
+// which is a count of the producers in all logs.
 //
-// It does not use [Manager.ExpiryTime], because that lets nothing expire until the brokers have compared their clocks, which is
-// after the start. If this broker's clock is far ahead, the logs still keep their latest producers.
+// It uses the broker's own clock instead of [Manager.ExpiryTime]. With ExpiryTime nothing expires until the brokers have compared their
+// clocks, and they do that only after the logs have been loaded. If this broker's clock is far ahead, all producers look expired, but each
+// log still keeps those that wrote last.
 func (m *Manager) producerTime() producer.Time {
 	nowMs := m.nowMs()
 	expiredMs := nowMs - m.opts.ProducerState.ExpirationMs.Load()
@@ -53,16 +59,17 @@ func (m *Manager) isOverProducerLimit() bool {
 func (m *Manager) historyLimit() producer.HistoryLimit {
 	limit := producer.HistoryLimit{UntilMs: m.producerTime().ExpiredMs, Keep: maxHistoryProducers}
 	if m.isOverProducerLimit() {
-		// Many logs can read at once, faster than a census follows them. Until it does, each keeps only an equal part.
+		// Many logs can read their history at the same time, and add producers faster than the periodic census removes them. So while the
+		// total is over the limit, each log keeps only an equal share.
 		equalPart := m.maxExpiredProducers() / int(max(1, m.producerLimit.logCount.Load()))
 		limit.Keep = min(max(equalPart, minHistoryProducers), maxHistoryProducers)
 	}
 	return limit
 }
 
-// NoteCopied records that the batches below end were committed before this replica got them. The log then drops expired producers of
-// these batches, except the latest. A replica that is in sync must not call it for new batches: it has to know every producer that
-// its leader knows.
+// NoteCopied records that the batches below the offset end were already committed when this replica copied them, so they are history. The
+// log then drops the expired producers of these batches, except those that wrote last. A replica that is in sync must not call NoteCopied
+// for new batches, because it has to know every producer that its leader knows.
 func (l *Log) NoteCopied(end int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,8 +82,8 @@ func (l *Log) noteCopiedLocked(end int64) {
 	}
 	m := l.manager
 	limit := m.historyLimit()
-	// The history of one day can exceed the memory too, although none of its producers has expired. The next census would forget
-	// the idle ones, but a fast copy adds hundreds of thousands until then.
+	// Recent history can contain too many producers for the memory, even if none of them has expired. So if the total is over the limit, we
+	// also drop idle producers. The next census would drop them too, but a fast copy can add hundreds of thousands before that census runs.
 	dropsIdle := m.isOverProducerLimit()
 	if dropsIdle {
 		limit.UntilMs = m.producerTime().IdleMs
@@ -87,19 +94,23 @@ func (l *Log) noteCopiedLocked(end int64) {
 	}
 }
 
-// noteForgottenLocked records that count producers were forgotten before their expiry. A start after a kill would load them again, so
-// a snapshot is due when they are an eighth of those that are left.
+// noteForgottenLocked records that count producers were dropped before their expiry. If the broker is killed before the next snapshot, it
+// loads them again at the start. So this function makes the next snapshot due earlier, by adding to l.snapshotBytes. The snapshot is due at
+// the latest when the dropped producers amount to about an eighth of the remaining ones.
 func (l *Log) noteForgottenLocked(count int) {
 	l.snapshotBytes += 8 * snapshotEvery * int64(count) / int64(1+l.producers.ProducerCount())
 }
 
-// loadedHistory applies the bound for all logs during a start, when no census runs yet.
+// loadedHistory enforces Manager.maxExpiredProducers while the broker loads its logs. The periodic census, which does that later, is not
+// running yet.
 type loadedHistory struct {
 	mu         sync.Mutex // taken before Manager.mu and Log.mu
-	countAfter int        // the producers that were left after the last drop
+	countAfter int        // how many producers were left after dropExpired last dropped some
 }
 
-// dropExpired is called after each log has been loaded. It visits all producers, so it waits until their number has grown enough.
+// dropExpired drops the expired producers that exceed Manager.maxExpiredProducers. It is called after each log has been loaded. Dropping
+// visits the producers of all logs, so dropExpired does nothing unless their number exceeds that limit and has grown by a quarter since the
+// last drop.
 func (h *loadedHistory) dropExpired(m *Manager) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

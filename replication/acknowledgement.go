@@ -13,14 +13,14 @@ type Acknowledgement struct {
 	Offset      int64 // one past the last record
 	Replicated  bool  // the records must be on every in-sync replica, that is, below the high watermark
 	Synced      bool  // the records must be synced to this broker's disk, even if the topic's settings do not require it
-	// IsForLeaderAck is true for a writer with acks=1. Such a writer waits for replication only while the leadership is being handed
-	// over (see hand_over.go), or while the broker has no lease. It may be acknowledged before its records are replicated after all;
-	// see releaseLeaderAcks.
+	// IsForLeaderAck is true for a writer with acks=1. Such a writer waits for replication only while the leadership is being handed over
+	// (see hand_over.go), or while the broker has no lease (see [Manager.HasLease]). That wait can end early: if the broker stays the
+	// leader in a new leader epoch, releaseLeaderAcks may acknowledge the records although the followers still lack them.
 	IsForLeaderAck bool
 	// MinDurability overrides the topic's barnabas.durable if it is stricter. It affects only the leader's sync.
 	MinDurability log.Durability
-	// GaveUp is optional. A writer that stops waiting sets it and then calls NoteGaveUp. After that, the writer's done
-	// callback may never be called.
+	// GaveUp is optional. A writer that stops waiting sets it to true and then calls [Partition.NoteGaveUp]. The partition is then free to
+	// forget the writer. So the writer must handle both cases: its done callback is still called, or it is never called.
 	GaveUp *atomic.Bool
 }
 
@@ -81,8 +81,8 @@ func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
 		done(protocol.ErrNotLeaderOrFollower)
 		return
 	}
-	// If a new leader epoch has begun since the append, a writer with acks=1 may no longer need to wait. beginEpoch releases such
-	// writers, but it may have run before we added this writer. So repeat that step.
+	// If a new leader epoch has begun since the append, a writer with acks=1 may no longer need to wait. The role change calls
+	// releaseLeaderAcks for such writers, but that call may have run before we added this writer. So we call it again.
 	if a.IsForLeaderAck && !p.LeadsIn(a.LeaderEpoch) {
 		p.releaseLeaderAcks()
 	}

@@ -13,8 +13,8 @@ import (
 // it returns false, the writer must wait for replication. That happens during a hand-over, in which the controller moves the
 // leadership away from a running leader (see [Manager.BeginHandOvers]), and after the leader epoch has ended.
 //
-// It also records the offset in acknowledgedEnd. A later hand-over uses that offset to find the followers that lack acknowledged
-// records, and truncateFollowerLog saves such records to a file before it removes them.
+// It also records the offset in p.acknowledgedEnd, which has two uses. A later hand-over uses it to find the followers that lack
+// acknowledged records. And if this replica must later truncate acknowledged records, truncateFollowerLog first saves them to a file.
 func (p *Partition) AcknowledgeUnreplicated(a Acknowledgement) bool {
 	if p.isHandedOver(a.LeaderEpoch) {
 		return false
@@ -30,9 +30,9 @@ func (p *Partition) AcknowledgeUnreplicated(a Acknowledgement) bool {
 // releaseLeaderAcks completes the writers with acks=1 that no longer need to wait for replication. It is called after this broker has
 // begun a new leader epoch as the leader.
 //
-// During a hand-over, such writers wait for the followers. The controller can cancel the hand-over by beginning a new leader epoch with
-// the same leader. The writers of the old epoch then stay in p.committed, which treats both epochs as one leadership. Without this
-// call, they would go on waiting for the followers.
+// During a hand-over, such writers wait for the followers. The controller can cancel the hand-over by beginning a new leader epoch with the
+// same leader. The hand-over applied only to the old epoch, so acks=1 needs no replication any more. But the writers of the old epoch stay
+// in the queue of waiting writers, because the leader has not changed. Without this call, they would go on waiting for the followers.
 func (p *Partition) releaseLeaderAcks() {
 	epoch := p.Role().LeaderEpoch
 	if p.WaitingWriters() == 0 || !p.MayAcknowledgeAlone(epoch) {
@@ -67,7 +67,7 @@ func (p *Partition) isHandedOver(leaderEpoch int32) bool {
 	return int64(leaderEpoch) < p.handedOverBelow.Load()
 }
 
-// raise sets a value to at least to.
+// raise atomically sets value to the maximum of its current value and the second argument.
 func raise(value *atomic.Int64, to int64) {
 	for {
 		if old := value.Load(); old >= to || value.CompareAndSwap(old, to) {
@@ -87,10 +87,14 @@ func (m *Manager) BeginHandOvers(leaderships []metadata.HandOverID) {
 	}
 }
 
-// HandOvers returns the hand-overs that have begun, each with the followers that still lack acknowledged records. The broker
-// sends them to the controller in its heartbeat. If isStopping is true, the result includes the partitions that
-// [Manager.PrepareHandOver] has stopped. A partition is left out while its leaderMu is locked, because the holder of the lock may
-// be waiting for a hanging disk.
+// HandOvers returns the hand-overs that have begun, each with the followers that still lack acknowledged records. The broker sends them to
+// the controller in its heartbeat.
+//
+// There are two kinds of hand-over. The controller requests the first kind, in which appends continue; see [Manager.BeginHandOvers]. The
+// broker itself begins the second kind before it shuts down, and rejects appends; see [Manager.PrepareHandOver]. The result includes the
+// second kind only if isStopping is true, which means that this broker wants to shut down.
+//
+// A partition is left out while its leaderMu is locked, because the holder of the lock may be waiting for a hanging disk.
 func (m *Manager) HandOvers(isStopping bool) (all []metadata.HandOver) {
 	for id, t := range m.byID.All() {
 		for _, p := range t.partitions {
@@ -172,8 +176,8 @@ func (m *Manager) CancelHandOver() {
 // does not block, because an append that is in progress may be waiting for a hanging disk.
 func (p *Partition) stopAppends(done func(error)) {
 	p.handsOver.Store(true)
-	// An append may have checked the flag just before we set it. Taking the gate for writing waits for all such appends, so the
-	// log end offset that awaitFollowers reads is final. awaitFollowers is called with the gate held.
+	// An append may have checked the flag just before we set it. Locking p.gate for writing waits for all such appends, so the log end
+	// offset that awaitFollowers reads is final. awaitFollowers must be called with p.gate locked, and unlocks it.
 	awaitFollowers := func() {
 		p.gate.Unlock()
 		l, role, err := p.Leader(-1)

@@ -23,9 +23,9 @@ import (
 // A leadership is the time during which this broker leads the partition without interruption. It is usually one leader epoch, but
 // can span several: see continuesLeadershipLocked.
 //
-// Invariant: the high watermark completes a waiting writer only within the leadership in which the writer appended. After that
-// leadership, the log may have been truncated, and the same offset may hold another record. [Partition.WhenKept] checks whether
-// the writer's records have survived.
+// Invariant: a writer that waits for the high watermark is acknowledged only during the leadership in which it appended its records. After
+// that leadership, the log may have been truncated, and the same offset may hold another record. [Partition.WhenKept] checks whether the
+// writer's records have survived.
 //
 // Lock order: Partition.mu, then gate, then leaderMu, then the log's own locks. No other lock is taken while committed.mu or
 // lowWatermark.mu is held, and only Feed.mu is taken while waiters.mu is held.
@@ -43,7 +43,7 @@ type Partition struct {
 
 	// leaderHighWatermark is the high watermark in the leader's latest fetch response to this follower.
 	leaderHighWatermark atomic.Int64
-	joinsUntil          atomic.Int64 // Unix time in ns; see isJoining
+	joinsUntil          atomic.Int64 // until this Unix time in ns, the follower counts as about to join the ISR; see isJoining
 
 	checkedSource atomic.Pointer[sourceCheck] // the last comparison of compaction bounds with a leader (recopy.go); may be nil
 
@@ -68,14 +68,14 @@ type Partition struct {
 
 	leaderMu  sync.Mutex
 	leader    *leader     // nil while another broker leads
-	isSettled atomic.Bool // ticks may be skipped, see leader.isSettled; set with leaderMu held
+	isSettled atomic.Bool // the periodic tick of the leader may be skipped, see leader.isSettled; set with leaderMu held
 	// epochStart is the log end offset at which the current leadership began; see IsCaughtUp. It is stored before the new role,
 	// so a reader that sees the new role never sees the value of an earlier leadership.
 	epochStart atomic.Int64
 
-	lastOutcome    atomic.Pointer[claimOutcome]              // the result of the newest confirmation that was decided; may be nil
-	reportedLeader atomic.Pointer[protocol.LeaderIDAndEpoch] // the leader of the latest epoch that a witness has reported; may be nil
-	hasConsumers   atomic.Bool                               // a consumer has fetched to the end here at least once
+	lastOutcome    atomic.Pointer[claimOutcome]              // the result of the latest finished [Confirmation] of leadership; may be nil
+	reportedLeader atomic.Pointer[protocol.LeaderIDAndEpoch] // the newest leader that a witness has reported, see [Confirmation]; may be nil
+	hasConsumers   atomic.Bool                               // a consumer has fetched up to the end of this replica at least once
 }
 
 // Traffic counts what clients and replicas wrote to a partition here and read from it. The counters only grow.
@@ -153,8 +153,8 @@ func (p *Partition) Err() error {
 
 // HasFailed reports whether other brokers have to serve the partition, because its log here is offline.
 //
-// A log can be offline only because disk space, memory or file descriptors are short. It then returns to service when the shortage
-// ends. That does not count as a failure if no other replica is in the ISR.
+// A log can be offline for a temporary reason: a shortage of disk space, memory or file descriptors. It then returns to service when the
+// shortage ends. HasFailed returns false for such a log if no other replica is in the ISR.
 func (p *Partition) HasFailed() bool {
 	err := p.Err()
 	if err == nil || errors.Is(err, log.ErrClosed) { // a log is closed when another one has replaced it
@@ -382,7 +382,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 		e.now = p.manager.opts.Now()
 	}
 	e.logEnd = l.LogEndOffset()
-	// Remember the readers' limits before the step, to compute below how many bytes have become readable.
+	// Remember the offsets up to which consumers could read before the step, to compute below how many bytes have become readable.
 	highWatermark, lastStable := l.HighWatermark(), l.LastStableOffset()
 	reached, isrChange := p.leader.step(e)
 	var readyToJoin []int32
@@ -420,8 +420,8 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	if len(readyToJoin) > 0 {
 		p.waiters.markFeeds(func(f *Feed) bool { return slices.Contains(readyToJoin, f.Follower) })
 	}
-	// Followers usually learn of a new high watermark with their next response. Wake them now if the ISR has no replica to spare
-	// (see IsAtMinISR), or if a stream must notice that its subscription has ended.
+	// Followers usually learn of a new high watermark with their next fetch response. Wake them now in two cases: if the ISR has no replica
+	// to spare (see IsAtMinISR), or if the leader has ended the subscription of a follower's replication stream, which must notice that.
 	isHighWatermarkUrgent := moved && len(p.role.Load().ISR) > 1 && p.IsAtMinISR()
 	if isHighWatermarkUrgent || hasEndedSubscription {
 		p.waiters.markFeeds(func(f *Feed) bool { return f.Follower >= 0 })
@@ -444,7 +444,8 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	p.waiters.notifyGrowth(g)
 }
 
-// readableBytes returns by how many bytes a reader's limit has moved. It is at least 1 if the limit has moved at all.
+// readableBytes returns how many bytes have become readable because a reader's limit, such as the high watermark, has moved from one offset
+// (before) to another (now). The result is at least 1 if the limit has advanced at all, and at most wakeAll.
 func readableBytes(l *log.Log, before, now int64, upTo log.UpTo) int64 {
 	if now <= before {
 		return 0

@@ -13,8 +13,10 @@ import (
 // newestProduceVersion is the Produce version under whose rules writeDeletionMarkers appends.
 const newestProduceVersion = 13
 
-// undeleteLogs restores the logs that were kept when a topic was deleted, if the commands undelete that topic. It ignores errors:
-// a log that cannot be restored cannot be created either, so [Manager.openLog] reports the error.
+// undeleteLogs restores the logs that were kept when a topic was deleted, if the commands undelete that topic.
+//
+// It ignores errors, because [Manager.openLog] reports them later. If a restore fails, the log manager marks the partition as offline and
+// does not create an empty log in its place, so openLog fails too.
 func (m *Manager) undeleteLogs(commands []Command) {
 	var logs []log.NewLog
 	var cfg *log.Config

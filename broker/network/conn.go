@@ -84,8 +84,9 @@ type Conn struct {
 	id       uint64
 	gone     chan struct{} // closed when the connection is closed; nil if its listener has neither TLS nor SASL
 
-	// represents is the address of the represented client after a call of Represent. The connection counts against max.connections.per.ip
-	// of that address. Guarded by Server.mu.
+	// represents is set if the peer is an intermediary, such as another broker, that sends requests on behalf of a client; see
+	// [Conn.Represent]. It is the IP address of that client. The connection then counts against max.connections.per.ip of this address
+	// instead of the peer's address. Guarded by Server.mu.
 	represents netip.Addr
 
 	// net is the transport: the TCP connection, or TLS on top of it. It changes only before the first request, with mu held.
@@ -100,8 +101,8 @@ type Conn struct {
 	authPending     atomic.Bool            // if true, authTimer closes the connection when it fires
 	failureReported atomic.Bool            // a failed authentication has been logged
 	loginID         atomic.Pointer[string] // the client id of SaslHandshake; nil before that request
-	lingers         atomic.Bool            // the client gets time to read the last response, see lingeringClose
-	waiting         unauthenticatedEntry   // its place in the lists of unauthenticated clients; guarded by Server.unauthenticated.mu
+	lingers         atomic.Bool            // the close is delayed, so that the client can read the last response; see lingeringClose
+	waiting         unauthenticatedEntry   // the connection's entry in the lists of unauthenticated clients; guarded by Server.unauthenticated.mu
 	charged         int                    // bytes of buf that count against the memory limit of unauthenticated clients
 
 	loginClock    loginClock
@@ -127,9 +128,9 @@ type Conn struct {
 	start    int // buf[start:end] has been read and not been parsed
 	end      int
 	clientID string // the client id of the last request; cached because it rarely changes
-	// lastAPI is the API of the last request, or nil before the first request. To decide whether the next request may start while others
-	// are in flight, mayOverlap compares it only with lastAPI. That is enough, because the last request started only if it was allowed to
-	// overlap with all the others.
+	// lastAPI is the API of the last request, or nil before the first request. mayOverlap uses it to decide whether a new request may start
+	// while others are in flight. The other requests in flight need no check, because the last request passed the same check against them
+	// when it started.
 	lastAPI      *API
 	largestFrame int                   // largest complete frame so far; makeRoom allocates that much in one step
 	readFn       func(fd uintptr) bool // tryRead, stored here so that a read does not allocate a closure
@@ -157,7 +158,7 @@ type Conn struct {
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.memoryAccount
 
-	converted      atomic.Int64 // bytes of unsent records; see convertedMemory
+	converted      atomic.Int64 // bytes of records that unsent responses hold in memory rather than in log files; see convertedMemory
 	convertedSince atomic.Int64 // when Conn.converted last rose from 0, in seconds of Server.coarseNow
 
 	multiplexed atomic.Bool // see Multiplex
@@ -169,18 +170,20 @@ type Conn struct {
 	room     sync.Cond // waits on mu; signaled when requests in flight or unsent bytes decrease, or the connection closes
 	head     *Request  // the head of the request queue: the oldest request whose response has not moved to Conn.out
 	tail     *Request
-	inFlight int          // the length of the request queue
-	inline   *Request     // the latest request, while the reading goroutine is going to write its response itself; see markResponded
-	out      outputBuffer // responses in order, not yet taken by a writer
-	spare    outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
-	writing  bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
-	sent     int64        // the value of Server.coarseNow when a write last began or made progress
-	unsent   int          // bytes in the output buffer or being written
-	held     int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
-	hangUp   *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
-	closed   bool
-	alarm    *time.Timer // fires when the wait of a request needs a check; nil until it is first set
-	alarmAt  time.Time   // zero while the alarm is not set
+	inFlight int // the length of the request queue
+	// inline is the latest request if the reading goroutine is still starting requests, and will write the ready responses afterwards.
+	// Otherwise it is nil. The response to this request needs no separate goroutine to write it; see markResponded.
+	inline  *Request
+	out     outputBuffer // responses in order, not yet taken by a writer
+	spare   outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
+	writing bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
+	sent    int64        // the value of Server.coarseNow when a write last began or made progress
+	unsent  int          // bytes in the output buffer or being written
+	held    int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
+	hangUp  *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
+	closed  bool
+	alarm   *time.Timer // fires when the wait of a request needs a check; nil until it is first set
+	alarmAt time.Time   // zero while the alarm is not set
 }
 
 func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
@@ -230,7 +233,7 @@ func (c *Conn) ClientID() string { return c.clientID }
 // call it.
 func (c *Conn) IsClosedByClient() bool { return c.isClosedByClient }
 
-// Handler returns what [Handler.Connect] has returned for the connection.
+// Handler returns the handler that [Handler.Connect] has returned for the connection.
 func (c *Conn) Handler() ConnHandler { return c.handler }
 
 // address returns the client's address without an IPv6 zone.

@@ -27,8 +27,8 @@ type ConnHandler interface {
 	API(key int16) *API
 	// Handle starts to process a request. It responds at once or later; see [Request].
 	Handle(r *Request)
-	// Flush processes the requests that Handle has held back in order to batch them. It is called before the buffer that
-	// contains them is reused, and before the connection waits.
+	// Flush processes the requests that Handle has held back in order to batch them. The server calls it before it reuses the buffer that
+	// contains those requests, and before the reading goroutine blocks.
 	Flush()
 	// BeforeReply is called with each response that is given to [Request.Reply].
 	BeforeReply(r *Request, resp kmsg.Response)
@@ -49,9 +49,9 @@ type API struct {
 	// of the requests in order. If a quota is exceeded, the handler must call [Conn.Mute] before it returns, because the next request may
 	// start right after that.
 	Pipelined bool
-	// Multiplexed takes effect after [Conn.Multiplex]. A request of this API may then start while requests of any multiplexed API wait, and
-	// its response may be sent before their responses. The handler should not block, because that would delay all later requests of the
-	// connection.
+	// Multiplexed means that requests of this API can be handled out of order, on a connection on which [Conn.Multiplex] has been called.
+	// Such a request may start while requests of any multiplexed API still wait for their responses, and its response may be sent before
+	// theirs. The handler should not block, because that would delay all later requests of the connection.
 	Multiplexed bool
 	// Repeatable means that the server may run the handler more than once for a request. If there is no memory for the response, the server
 	// drops the response, waits for memory, and calls the handler again. This is meant for APIs that describe stored state, such as
@@ -76,8 +76,8 @@ type Authentication struct {
 
 // Values of [Authentication.Mechanism] besides the names of SASL mechanisms.
 const (
-	ByTLS       = "TLS"       // the client's certificate, or a TLS listener that asks for none
-	BySASL      = "SASL"      // the client has not named a mechanism
+	ByTLS       = "TLS"       // the client has sent a certificate, or the TLS listener asks for none
+	BySASL      = "SASL"      // the client has not named a SASL mechanism
 	ByAddress   = "ADDRESS"   // the principal comes from barnabas.address.principals
 	ByAnonymous = "ANONYMOUS" // no authentication
 )

@@ -9,8 +9,10 @@ import (
 type Pressure struct {
 	Refused     int64      // connections that a limit has refused since the start
 	LastRefused netip.Addr // the address of the last refused connection
-	Unread      int64      // connections closed since the start because their unread responses held needed memory
-	LastUnread  *Session   // the session of the last such connection; nil if there is none
+	// Unread counts the connections that the server has closed because memory for responses ran short while clients were not reading their
+	// responses. It is a total since the start.
+	Unread     int64
+	LastUnread *Session // the session of the last such connection; nil if there is none
 	// Waiting is true if a limit is keeping a listener from accepting its next connection. The fields below are set only
 	// in that case.
 	Waiting           bool

@@ -25,12 +25,15 @@ type Request struct {
 	Version       int16
 	CorrelationID int32
 	ClientID      string
-	Arrived       time.Time     // a time by which the last byte of the request had been read
-	Received      time.Time     // like Arrived, but moved forward by some waits, such as a wait for earlier requests
-	Throttle      time.Duration // set by the handler: how long the client must wait because of its quotas
-	Exempt        bool          // set by the handler: the request does not count against the request-time quota
-	ByFollower    bool          // set by the handler: a follower sent the request. If this or Exempt is set, the response reserves no memory
-	AuditedToken  string        // set by the handler: the id of the delegation token that the request changes
+	Arrived       time.Time // the last byte of the request was read at or before this time; never adjusted
+	// Received is the time from which the request's timeout and its use of the request-time quota are measured. It is Arrived, or a later
+	// time if the server has made the request wait: for earlier requests of the connection, for memory for its response, or for a build
+	// permit (see buildPermits). Those waits thus do not count against the client.
+	Received     time.Time
+	Throttle     time.Duration // set by the handler: how long the client must wait because of its quotas
+	Exempt       bool          // set by the handler: the request does not count against the request-time quota
+	ByFollower   bool          // set by the handler: a follower sent the request. If ByFollower or Exempt is set, the response reserves no memory
+	AuditedToken string        // set by the handler: the id of the delegation token that the request changes
 
 	// Body is the request after its header. It lies in a buffer that is reused when the handler returns, so the handler
 	// must copy what it needs later.
@@ -55,19 +58,25 @@ type Request struct {
 	clock   requestClock
 	names   *Names // the names from Msg, saved when Park drops Msg; otherwise nil
 
-	wait      waitState
-	workClock *time.Time // see StartWorkClock; nil while the request waits
-	claim     Claim      // survives reset, so that the next request can reuse it; see NewClaim
-	hasClaim  bool
+	wait waitState
+	// workClock points to a variable of the handler that holds the time at which the work on the request began. Each wait adds its duration
+	// to that variable, so that waiting does not count as work; see StartWorkClock. workClock is nil during Wait and after Park.
+	workClock *time.Time
+	// claim decides who ends the request if a late callback of the handler races with the deadline; see [Claim]. Request.reset keeps the
+	// claim, so that the next request need not allocate one.
+	claim    Claim
+	hasClaim bool // NewClaim has been called for this request
 
 	intercept func() // see InterceptResponse
 
 	countedIn *APIMetrics // see CountIn
 
-	converted int64 // bytes reserved for down-converted records; see ReserveConverted
+	converted int64 // bytes of records that the response holds in memory; see convertedMemory and ReserveConverted
 
 	reserved *responseReservation // the memory of a large response, or nil
-	build    *responseBuild       // nil unless the API is repeatable
+	// build is the state of the current run of the handler, if the server may run the handler again for this request; see [API.Repeatable].
+	// For all other APIs it is nil.
+	build *responseBuild
 
 	uncounted bool // a queue placeholder for an invalid frame; not counted in metrics
 
@@ -92,8 +101,10 @@ var requests = sync.Pool{New: func() any { return new(Request) }}
 // Context returns the context for work done for the request. It ends when the server stops.
 func (r *Request) Context() context.Context { return r.Conn.server.ctx }
 
-// Reply sets the version of resp, encodes it, and responds with it. For strings that are too long, see [protocol.AppendResponse]. If there
-// is no memory for a large response, the request is repeated or the connection is closed; see dropResponse.
+// Reply sets the version of resp, encodes it, and responds with it. For strings that are too long, see [protocol.AppendResponse].
+//
+// If there is no memory for a large response, Reply drops the response. For an [API.Repeatable] API, the server then waits for memory and
+// calls the handler again, and that new call must respond again. For other APIs the server closes the connection. See dropResponse.
 func (r *Request) Reply(resp kmsg.Response) {
 	resp.SetVersion(r.Version)
 	r.Conn.handler.BeforeReply(r, resp)
@@ -158,7 +169,7 @@ func (r *Request) HangUp(reason error) {
 	r.Conn.closeAfterEarlierResponses(r)
 }
 
-// CountIn also counts the request in m, beside the metrics of its API. A handler may call it once, before it responds.
+// CountIn counts the request in m, in addition to the metrics of its API. A handler may call it once, before it responds.
 func (r *Request) CountIn(m *APIMetrics) {
 	m.countStart(r.Version)
 	r.countedIn = m
@@ -191,7 +202,10 @@ func (r *Request) Charge(size int) bool {
 var ErrResponseTooLarge = protocol.Errorf(protocol.ErrInvalidRequest, "The response is too large: ask for less in one request.")
 
 // Origin returns a copy of r that only identifies the sender, for authorization, quotas and the audit log. Work that continues after the
-// response must use this copy, because r is then reused. The copy counts as parked, and must not be given a response.
+// response must use this copy, because r is then reused. The copy must not be given a response.
+//
+// The copy is marked as already waiting, like a parked request. So [Request.Wait] on the copy skips the steps that only the connection's
+// reading goroutine may take, and any goroutine can call it.
 func (r *Request) Origin() *Request {
 	return &Request{Conn: r.Conn, API: r.API, Session: r.Session, Key: r.Key, Version: r.Version, CorrelationID: r.CorrelationID,
 		ClientID: r.ClientID, wait: waitState{reason: ForService}}

@@ -17,8 +17,8 @@ type Reader struct {
 	codec int8
 	src   []byte // input not yet consumed
 	left  int    // how many more bytes of output are allowed
-	err   error  // the error that Read returns once the field out is empty
-	out   []byte // decompressed bytes not yet read; points into the field block or into the input
+	err   error  // the error that Read returns after it has returned all bytes of r.out
+	out   []byte // decompressed bytes not yet read; points into r.block or into the input
 	block []byte // memory for one decompressed block, kept between uses
 
 	started bool // the frame header has been read
