@@ -15,14 +15,14 @@ type Finding struct {
 
 // The kinds of findings.
 const (
-	Inert      = "inert"      // it can never match
-	Shadowed   = "shadowed"   // another ACL makes it useless
-	TooWide    = "wide"       // it allows more than its author probably meant
-	HalfDeny   = "half-deny"  // it denies less than it seems to
-	Misfit     = "misfit"     // the operation means nothing on the resource
-	Homeless   = "homeless"   // it is for a topic that does not exist
-	Incomplete = "incomplete" // it needs a second ACL to be of use
-	Idle       = "unused"     // it has never determined a decision
+	Inert        = "inert"      // it can never match
+	Shadowed     = "shadowed"   // another ACL makes it useless
+	TooWide      = "wide"       // it allows more than its author probably meant
+	HalfDeny     = "half-deny"  // it denies less than it seems to
+	Misfit       = "misfit"     // the operation means nothing on the resource
+	MissingTopic = "homeless"   // it is for a topic that does not exist
+	Incomplete   = "incomplete" // it needs a second ACL to be of use
+	Idle         = "unused"     // it has never determined a decision
 )
 
 // LintOptions give Lint information beyond the ACLs themselves.
@@ -60,7 +60,7 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 			add(Incomplete, nil, "may read the topic, but no group: a consumer that joins a group or commits offsets is denied")
 		}
 		if o.TopicExists != nil && b.ResourceType == TopicResource && b.PatternType == Literal && b.ResourceName != Wildcard && !o.TopicExists(b.ResourceName) {
-			add(Homeless, nil, "there is no topic of that name")
+			add(MissingTopic, nil, "there is no topic of that name")
 		}
 	}
 	slices.SortStableFunc(found, func(a, b Finding) int { return a.Binding.Compare(b.Binding) })

@@ -76,7 +76,7 @@ func TestLintFindsWhatDoesNothingAndWhatDoesTooMuch(t *testing.T) {
 			[]Binding{{TopicResource, "t", Literal, "User:a", "*", Write, Deny}, {TopicResource, "t", Literal, "User:a", "*", Write, Allow}}, []string{HalfDeny}},
 		{"a whole denial", []Binding{{TopicResource, "t", Literal, "User:a", "*", Read, Deny}, {TopicResource, "t", Literal, "User:a", "*", Describe, Deny}}, nil},
 		{"no group", []Binding{{TopicResource, "t", Literal, "User:a", "*", Read, Allow}}, []string{Incomplete}},
-		{"no topic", []Binding{{TopicResource, "gone", Literal, "User:a", "*", Write, Allow}}, []string{Homeless}},
+		{"no topic", []Binding{{TopicResource, "gone", Literal, "User:a", "*", Write, Allow}}, []string{MissingTopic}},
 	} {
 		s := NewSnapshot(slices.Values(tt.acls))
 		var kinds []string

@@ -20,10 +20,10 @@ type Peer struct {
 	Listener string
 	Address  netip.Addr
 	TLS      bool
-	// Aside runs slow or blocking work, such as hashing a password, and returns when the work is done. The broker limits how many
-	// authentication steps run at a time, so slow work inside a step would delay the logins of other clients. Aside runs the work outside
+	// RunSlowWork runs slow or blocking work, such as hashing a password, and returns when the work is done. The broker limits how many
+	// authentication steps run at a time, so slow work inside a step would delay the logins of other clients. RunSlowWork runs the work outside
 	// that limit. If it is nil, the work runs directly.
-	Aside func(work func())
+	RunSlowWork func(work func())
 	// Gone is closed when the connection is closed. It may be nil.
 	Gone <-chan struct{}
 	// Admit returns an error for a principal that must not log in here. The mechanism then fails as it does for an unknown
@@ -49,13 +49,13 @@ func (p *Peer) isGone() bool {
 	}
 }
 
-// DoCostly runs slow or blocking work through p.Aside, unless that is nil.
+// DoCostly runs slow or blocking work through p.RunSlowWork, unless that is nil.
 func (p *Peer) DoCostly(work func()) {
-	if p.Aside == nil {
+	if p.RunSlowWork == nil {
 		work()
 		return
 	}
-	p.Aside(work)
+	p.RunSlowWork(work)
 }
 
 // Identity describes a client that has authenticated successfully.

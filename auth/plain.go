@@ -30,9 +30,9 @@ type PlainUsers struct {
 	digests     map[string][sha256.Size]byte // for each user whose password is configured in clear text, the digest of the password
 	dummyDigest [sha256.Size]byte            // a random digest to compare with if the user does not exist
 
-	hashed  map[string]*hashedPassword // users whose password is stored only as a hash
-	costly  *hashedPassword            // a dummy hash, see VerifyPlain; nil if no password is hashed
-	hashing *limit.FairSemaphore       // limits concurrent hash computations
+	hashed    map[string]*hashedPassword // users whose password is stored only as a hash
+	dummyHash *hashedPassword            // a dummy hash, see VerifyPlain; nil if no password is hashed
+	hashing   *limit.FairSemaphore       // limits concurrent hash computations
 }
 
 // NewPlainUsers reads the options of a PlainLoginModule: each user_<name> is the password of a user. Other options, such as
@@ -79,12 +79,12 @@ func (u *PlainUsers) VerifyPlain(peer *Peer, user string, password []byte) (bool
 	if subtle.ConstantTimeCompare(got[:], want[:]) == 1 && known {
 		return true, nil
 	}
-	if u.costly == nil {
+	if u.dummyHash == nil {
 		return false, nil
 	}
 	// The login has failed, but we compute a dummy hash before we say so. A wrong password takes that long for a user whose password is
 	// hashed. If other failures were faster, a client could find out from the timing which of those users exist.
-	_, err := u.verifyHashed(peer, u.costly, got, password)
+	_, err := u.verifyHashed(peer, u.dummyHash, got, password)
 	return false, err
 }
 

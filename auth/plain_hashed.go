@@ -93,9 +93,9 @@ func ParsePlainUsers(options map[string]string, hashing *limit.FairSemaphore) (*
 		u.hashed[user] = h
 		// The password of an unknown user is checked against a dummy hash, so that a fast failure does not reveal that the user is
 		// unknown. The dummy has the highest number of iterations in the table, and random bytes that no password matches.
-		if u.costly == nil || h.iterations > u.costly.iterations {
-			u.costly = &hashedPassword{newHash: h.newHash, iterations: h.iterations, salt: h.salt, hash: make([]byte, len(h.hash))}
-			rand.Read(u.costly.hash)
+		if u.dummyHash == nil || h.iterations > u.dummyHash.iterations {
+			u.dummyHash = &hashedPassword{newHash: h.newHash, iterations: h.iterations, salt: h.salt, hash: make([]byte, len(h.hash))}
+			rand.Read(u.dummyHash.hash)
 		}
 	}
 	return u, nil
@@ -124,7 +124,7 @@ func parseHashedPassword(newHash func() hash.Hash, text string) (*hashedPassword
 }
 
 // verifyHashed reports whether password matches the hash h. got is the SHA-256 digest of password, for the comparison with h.last.
-// Hashing is slow, so it runs through Peer.Aside, and waits for its turn at the semaphore u.hashing. verifyHashed returns an error if too
+// Hashing is slow, so it runs through Peer.RunSlowWork, and waits for its turn at the semaphore u.hashing. verifyHashed returns an error if too
 // many logins are already waiting, or if the connection is closed during the wait.
 func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Size]byte, password []byte) (fits bool, err error) {
 	if h.matchesCachedDigest(&got) {

@@ -26,7 +26,7 @@ func (l *Log) Footprint() (total int64) {
 // sideFileBytes returns the size of the indexes and the producer snapshot of a segment with size bytes of batches. The result is cached
 // until the segment shrinks, or grows by more than a sixteenth.
 func (l *Log) sideFileBytes(s *segment, size int64) (total int64) {
-	if at := s.sideBytesAt.Load(); size >= at && size-at <= at/16 {
+	if at := s.logBytesWhenMeasured.Load(); size >= at && size-at <= at/16 {
 		return s.sideBytes.Load()
 	}
 	for _, suffix := range [...]string{indexSuffix, timeIndexSuffix, txnIndexSuffix, producer.SnapshotSuffix} {
@@ -40,7 +40,7 @@ func (l *Log) sideFileBytes(s *segment, size int64) (total int64) {
 		total += info.Size()
 	}
 	s.sideBytes.Store(total)
-	s.sideBytesAt.Store(size)
+	s.logBytesWhenMeasured.Store(size)
 	return total
 }
 

@@ -472,7 +472,7 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 		return -1, -1
 	}
 	// The local epoch cache may not reach back to the requested epoch. A leader then also uses the epochs of the remote segments.
-	if known := c.Entries(); l.isOfLeader() && (len(known) == 0 || epoch < known[0].Epoch) {
+	if known := c.Entries(); l.isLeader() && (len(known) == 0 || epoch < known[0].Epoch) {
 		c = l.epochsWithRemote()
 	}
 	if latest := c.LatestEpoch(); epoch > latest && epoch <= l.LeaderEpoch() && l.Config().Mirror {

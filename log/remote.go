@@ -164,7 +164,7 @@ func (l *Log) NoteLeaderStart(leaderStart int64) (start int64, isHigher bool) {
 // records below unneeded.
 func (l *Log) UnneededByFollower() (unneeded, deleted int64) {
 	unneeded = min(l.leaderStart.Load(), l.HighWatermark())
-	if unneeded <= l.LocalStartOffset() || l.isOfLeader() {
+	if unneeded <= l.LocalStartOffset() || l.isLeader() {
 		return 0, 0
 	}
 	_, remote := l.remotePart()
@@ -201,7 +201,7 @@ func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch b
 		return data, &OffsetOutOfRangeError{Partition: l.partition, Asked: offset, LogStart: data.LogStartOffset, End: l.LogEndOffset()}
 	case offset >= localStart:
 		return data, err
-	case offset >= remote.End && !l.isOfLeader() && (remote.End > 0 || l.Config().RemoteStorage):
+	case offset >= remote.End && !l.isLeader() && (remote.End > 0 || l.Config().RemoteStorage):
 		return data, protocol.ErrNotLeaderOrFollower // the leader has uploaded these records, but this broker's metadata does not show that yet
 	case offset < data.LogStartOffset:
 		return data, err
@@ -347,7 +347,7 @@ func (l *Log) LatestEpochWithRemote() int32 {
 // offsets of uploaded records, and an empty replica would make the uploaded records unreadable.
 func (l *Log) continueRemote(leaderEpoch int32) error {
 	store, remote := l.remotePart()
-	isNewLeadership := leaderEpoch > l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && !l.isOfLeader())
+	isNewLeadership := leaderEpoch > l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && !l.isLeader())
 	if remote.Next <= l.LocalStartOffset() || !isNewLeadership {
 		return nil
 	}

@@ -22,7 +22,7 @@ func (l *Log) DeleteOldSegments() (int, error) { return l.deleteSegments(l.delet
 // The caller has just seen their records in the object store. The results are those of [Log.DeleteOldSegments].
 func (l *Log) DeleteLocalSegments(offset int64, leaderEpoch int32) (int, error) {
 	return l.deleteSegments(func() (int, error) {
-		isLeader := l.isOfLeader() && l.leaderEpoch.Load() == leaderEpoch
+		isLeader := l.isLeader() && l.leaderEpoch.Load() == leaderEpoch
 		if err := l.Err(); err != nil || !isLeader || !l.Config().RemoteStorage {
 			return 0, err
 		}
@@ -242,7 +242,7 @@ func (l *Log) rebuildSnapshotLocked(producers *producer.StateManager, offset int
 	if err := cmp.Or(reloadErr, flushErr); err != nil {
 		return err
 	}
-	return producers.RestoreSnapshot(past)
+	return producers.RewriteSnapshot(past)
 }
 
 // deleteOldestLocked deletes the files of the first segments of a log whose start offset is already above them. It returns

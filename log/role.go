@@ -71,14 +71,14 @@ func (l *Log) becomeFollower(leaderEpoch int32, leadsMirror bool) error {
 // epoch cache, see [Log.LatestEpoch].
 func (l *Log) LeaderEpoch() int32 { return l.leaderEpoch.Load() }
 
-// isOfLeader reports whether this replica leads its partition, which may be a mirror.
-func (l *Log) isOfLeader() bool { return l.leading.Load() || l.leadingMirror.Load() }
+// isLeader reports whether this replica leads its partition, which may be a mirror.
+func (l *Log) isLeader() bool { return l.leading.Load() || l.leadingMirror.Load() }
 
 // LeadsIn reports whether this replica leads its partition in leaderEpoch. The partition may be a mirror.
 func (l *Log) LeadsIn(leaderEpoch int32) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.isOfLeader() && l.leaderEpoch.Load() == leaderEpoch
+	return l.isLeader() && l.leaderEpoch.Load() == leaderEpoch
 }
 
 // checkRoleLocked returns an error unless the log has the role (leader or follower) and the leader epoch that the caller expects.

@@ -50,7 +50,7 @@ func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTim
 	if err != nil {
 		return false, err
 	}
-	// One slot of the time index stays free for the entry that sealSegmentLocked adds.
+	// One slot of the time index stays free for the entry that finishIndexesLocked adds.
 	return int64(x.offsets.Count()) >= cfg.MaxIndexSize/index.OffsetEntrySize ||
 		int64(x.times.Count()) >= cfg.MaxIndexSize/index.TimeEntrySize-1, nil
 }
@@ -148,7 +148,7 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 	if err != nil {
 		return nil, err
 	}
-	if err := l.sealSegmentLocked(active); err != nil {
+	if err := l.finishIndexesLocked(active); err != nil {
 		return nil, err
 	}
 	s, err := l.newSegmentLocked(cfg, base, nowMs)
@@ -202,9 +202,9 @@ func (l *Log) setSegmentsLocked(segments segmentList) {
 	l.endVersion.Add(1)
 }
 
-// sealSegmentLocked completes the indexes of a segment that will not be appended to again. It adds the segment's largest
+// finishIndexesLocked completes the indexes of a segment that will not be appended to again. It adds the segment's largest
 // timestamp to the time index, writes both indexes, and drops them from memory. It has nothing to do with encryption.
-func (l *Log) sealSegmentLocked(s *segment) error {
+func (l *Log) finishIndexesLocked(s *segment) error {
 	_, x, err := l.openForAppendLocked(s)
 	if err != nil {
 		return err

@@ -45,8 +45,8 @@ type segment struct {
 	txnIndex atomic.Pointer[index.Txn] // nil if the segment has no aborted transactions
 
 	// sideBytes is the total size of the segment's indexes and producer snapshot. It was measured when the .log file had
-	// sideBytesAt bytes. See Log.sideFileBytes.
-	sideBytes, sideBytesAt atomic.Int64
+	// logBytesWhenMeasured bytes. See Log.sideFileBytes.
+	sideBytes, logBytesWhenMeasured atomic.Int64
 
 	syncMu     sync.Mutex  // held while the file is synced; no other lock is taken under it
 	syncFailed atomic.Bool // a sync failed, so batches may be missing on disk even if later syncs succeed

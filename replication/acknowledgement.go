@@ -46,10 +46,10 @@ func (p *Partition) When(a Acknowledgement, done func(error)) {
 }
 
 // NoteGaveUp must be called after a writer has set GaveUp in its Acknowledgement, so that the partition can forget the writer.
-func (p *Partition) NoteGaveUp() { p.committed.noteGaveUp() }
+func (p *Partition) NoteGaveUp() { p.waitingWriters.noteGaveUp() }
 
 // WaitingWriters returns how many writers wait for the high watermark.
-func (p *Partition) WaitingWriters() int { return int(p.committed.count.Load()) }
+func (p *Partition) WaitingWriters() int { return int(p.waitingWriters.count.Load()) }
 
 func (p *Partition) whenSynced(l *log.Log, a Acknowledgement, done func(error)) {
 	if !p.mustSyncBeforeAck(l, a) {
@@ -77,7 +77,7 @@ func (p *Partition) LeadsIn(leaderEpoch int32) bool {
 
 // whenReplicated calls done when the high watermark reaches a.Offset, or with an error if the leadership ends first.
 func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
-	if !p.committed.add(&a, done) {
+	if !p.waitingWriters.add(&a, done) {
 		done(protocol.ErrNotLeaderOrFollower)
 		return
 	}
@@ -89,6 +89,6 @@ func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
 	// The high watermark may have reached the offset before the writer was added. Load the log again, because it may have
 	// been replaced since the append.
 	if l := p.log.Load(); l != nil && l.HighWatermark() >= a.Offset {
-		p.committed.completeUpTo(a.LeaderEpoch, l.HighWatermark())
+		p.waitingWriters.completeUpTo(a.LeaderEpoch, l.HighWatermark())
 	}
 }

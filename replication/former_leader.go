@@ -14,15 +14,15 @@ import (
 // Invariant: a leader epoch and an offset identify one record, and a follower raises its high watermark only over records that
 // its leader has. So the former leader's own log shows whether the records were committed.
 
-// successorWait limits the wait in WhenKept, because the former leader may be unable to reach the new leader.
+// successorWait limits the wait in WhenCommittedBySuccessor, because the former leader may be unable to reach the new leader.
 const successorWait = 3 * time.Second
 
 // successorChecks sets the pauses between two checks of the log. About a dozen pauses add up to successorWait.
 var successorChecks = pace.Backoff{First: 10 * time.Millisecond, Max: 400 * time.Millisecond}
 
-// WhenKept is called for a writer after [Partition.When] has reported that the leadership has ended. It calls done with nil if a
+// WhenCommittedBySuccessor is called for a writer after [Partition.When] has reported that the leadership has ended. It calls done with nil if a
 // later leader commits the records within successorWait, and otherwise with NOT_LEADER_OR_FOLLOWER. It does not block.
-func (p *Partition) WhenKept(a Acknowledgement, done func(error)) {
+func (p *Partition) WhenCommittedBySuccessor(a Acknowledgement, done func(error)) {
 	deadline, checks := time.Now().Add(successorWait), 0
 	var check func()
 	check = func() {

@@ -36,7 +36,7 @@ func TestFormerLeaderAcknowledgesOnlyWhatItsSuccessorCommits(t *testing.T) {
 	}
 	for a, want := range map[Acknowledgement]error{copied: nil, lost: protocol.ErrNotLeaderOrFollower} {
 		result := make(chan error)
-		p.WhenKept(a, func(err error) { result <- err })
+		p.WhenCommittedBySuccessor(a, func(err error) { result <- err })
 		if got := <-result; got != want {
 			t.Errorf("the record before offset %d: %v, want %v", a.Offset, got, want)
 		}

@@ -38,7 +38,7 @@ func (p *Partition) releaseLeaderAcks() {
 	if p.WaitingWriters() == 0 || !p.MayAcknowledgeAlone(epoch) {
 		return
 	}
-	released := p.committed.take(epoch, func(w commitWaiter) bool {
+	released := p.waitingWriters.take(epoch, func(w commitWaiter) bool {
 		return w.isForLeaderAck && p.AcknowledgeUnreplicated(Acknowledgement{LeaderEpoch: epoch, Offset: w.offset})
 	})
 	for _, w := range released {
@@ -102,7 +102,7 @@ func (m *Manager) HandOvers(isStopping bool) (all []metadata.HandOver) {
 				continue
 			}
 			epoch := p.Role().LeaderEpoch
-			hasBegun := p.isHandedOver(epoch) || (isStopping && p.handsOver.Load())
+			hasBegun := p.isHandedOver(epoch) || (isStopping && p.appendsStopped.Load())
 			if !hasBegun || !p.leaderMu.TryLock() {
 				continue
 			}
@@ -168,14 +168,14 @@ func (m *Manager) PrepareHandOver(ctx context.Context) (behind []protocol.TopicP
 // CancelHandOver undoes [Manager.PrepareHandOver]: the partitions that this broker still leads accept records again.
 func (m *Manager) CancelHandOver() {
 	for p := range m.All() {
-		p.handsOver.Store(false)
+		p.appendsStopped.Store(false)
 	}
 }
 
 // stopAppends rejects appends until the next leader epoch begins. It calls done when every in-sync replica has the whole log. It
 // does not block, because an append that is in progress may be waiting for a hanging disk.
 func (p *Partition) stopAppends(done func(error)) {
-	p.handsOver.Store(true)
+	p.appendsStopped.Store(true)
 	// An append may have checked the flag just before we set it. Locking p.gate for writing waits for all such appends, so the log end
 	// offset that awaitFollowers reads is final. awaitFollowers must be called with p.gate locked, and unlocks it.
 	awaitFollowers := func() {

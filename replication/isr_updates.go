@@ -120,7 +120,7 @@ func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	u.pending = map[*Partition]isrUpdate{}
 	u.mu.Unlock()
 	r = &ISRRequest{updates: u, pending: pending}
-	needsSuccessors := u.manager.opts.NeedsSuccessors != nil && u.manager.opts.NeedsSuccessors()
+	needsSuccessors := u.manager.opts.HasStalledDisk != nil && u.manager.opts.HasStalledDisk()
 	for p, update := range pending {
 		switch {
 		case !p.isOutdated() && !p.awaitsResponseTo(update): // obsolete, so it is dropped
@@ -248,7 +248,7 @@ func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResu
 
 // adoptISR applies the partition state from the controller's response.
 func (p *Partition) adoptISR(state *metadata.Partition) {
-	isDirected := p.manager.opts.IsDirected != nil && p.manager.opts.IsDirected()
+	isDirected := p.manager.opts.GetsCommandsByRequest != nil && p.manager.opts.GetsCommandsByRequest()
 	if p.isOutdated() && !isDirected {
 		// A metadata change is held up on this broker, so the topic's settings here, such as min.insync.replicas, may be older than the
 		// ISR in the response. The leader must not combine a new ISR with old settings. So ignore the response: a command will bring

@@ -48,13 +48,13 @@ type Options struct {
 	// disk can keep the broker from applying a metadata change. Outdated replicas serve no request and change no ISR. IsOutdated is
 	// called for each request, and may be nil.
 	IsOutdated func(topic string) bool
-	// IsDirected reports whether the controller sends its commands to this broker in requests, as on ZooKeeper. Such a controller need
-	// not send a command after it has accepted an ISR change, so the leader must take the new ISR from the response. IsDirected may be
+	// GetsCommandsByRequest reports whether the controller sends its commands to this broker in requests, as on ZooKeeper. Such a controller need
+	// not send a command after it has accepted an ISR change, so the leader must take the new ISR from the response. GetsCommandsByRequest may be
 	// nil.
-	IsDirected func() bool
-	// NeedsSuccessors reports whether a disk of this broker stalls. Followers may then soon have to take over as leaders, so the
-	// leaders on this broker remove no follower from an ISR. NeedsSuccessors may be nil.
-	NeedsSuccessors func() bool
+	GetsCommandsByRequest func() bool
+	// HasStalledDisk reports whether a disk of this broker stalls. Followers may then soon have to take over as leaders, so the
+	// leaders on this broker remove no follower from an ISR. HasStalledDisk may be nil.
+	HasStalledDisk func() bool
 	// ReplicaLagMax is how long a follower may lag before it is removed from the ISR (replica.lag.time.max.ms). The
 	// default is 30 s.
 	ReplicaLagMax time.Duration

@@ -64,7 +64,7 @@ func (p *Partition) withMirrorLog(leaderEpoch int32, change func(*log.Log) error
 	if err != nil {
 		return err
 	}
-	if !role.Mirror.IsReadOnly() || p.handsOver.Load() {
+	if !role.Mirror.IsReadOnly() || p.appendsStopped.Load() {
 		return protocol.ErrNotLeaderOrFollower
 	}
 	return change(l)

@@ -24,10 +24,10 @@ import (
 // can span several: see continuesLeadershipLocked.
 //
 // Invariant: a writer that waits for the high watermark is acknowledged only during the leadership in which it appended its records. After
-// that leadership, the log may have been truncated, and the same offset may hold another record. [Partition.WhenKept] checks whether the
+// that leadership, the log may have been truncated, and the same offset may hold another record. [Partition.WhenCommittedBySuccessor] checks whether the
 // writer's records have survived.
 //
-// Lock order: Partition.mu, then gate, then leaderMu, then the log's own locks. No other lock is taken while committed.mu or
+// Lock order: Partition.mu, then gate, then leaderMu, then the log's own locks. No other lock is taken while waitingWriters.mu or
 // lowWatermark.mu is held, and only Feed.mu is taken while waiters.mu is held.
 type Partition struct {
 	// Constant after open.
@@ -47,8 +47,8 @@ type Partition struct {
 
 	checkedSource atomic.Pointer[sourceCheck] // the last comparison of compaction bounds with a leader (recopy.go); may be nil
 
-	waiters   waiterList
-	committed commitList // requests that wait for the high watermark
+	waiters        waiterList
+	waitingWriters commitList // requests that wait for the high watermark
 
 	lowWatermark lowWatermarkWatchers
 
@@ -59,9 +59,9 @@ type Partition struct {
 
 	// gate is read-locked by appends and truncations. Code that must exclude both, such as Replace, takes the write lock.
 	gate sync.RWMutex
-	// handsOver is set by Manager.PrepareHandOver. Appends are then rejected until another leader epoch begins or
+	// appendsStopped is set by Manager.PrepareHandOver. Appends are then rejected until another leader epoch begins or
 	// Manager.CancelHandOver is called.
-	handsOver atomic.Bool
+	appendsStopped atomic.Bool
 
 	acknowledgedEnd atomic.Int64 // one past the last record that this process has acknowledged without replication
 	handedOverBelow atomic.Int64 // in leader epochs below this one, only replicated records are acknowledged
@@ -234,7 +234,7 @@ func (p *Partition) Append(records []byte, requiredAcks int16, opts log.AppendOp
 func (p *Partition) append(records []byte, requiredAcks int16, opts log.AppendOptions) (log.AppendInfo, error) {
 	// Check for a hand-over before taking the gate. If a disk hangs, stopAppends may be waiting for the write lock, and new
 	// readers would block behind it. mayAppend checks again with the gate held.
-	if p.handsOver.Load() {
+	if p.appendsStopped.Load() {
 		return log.AppendInfo{}, protocol.ErrNotLeaderOrFollower
 	}
 	p.gate.RLock()
@@ -277,7 +277,7 @@ func (p *Partition) AppendGroup(group []log.GroupAppend, requiredAcks int16) {
 }
 
 func (p *Partition) appendGroup(group []log.GroupAppend, requiredAcks int16) error {
-	if p.handsOver.Load() {
+	if p.appendsStopped.Load() {
 		return protocol.ErrNotLeaderOrFollower
 	}
 	p.gate.RLock()
@@ -307,7 +307,7 @@ func (p *Partition) mayAppend(role *Role, requiredAcks int16, origin log.AppendO
 		}
 		return err
 	}
-	if p.handsOver.Load() {
+	if p.appendsStopped.Load() {
 		return protocol.ErrNotLeaderOrFollower
 	}
 	if requiredAcks == -1 && len(role.ISR) < role.MinISR {
@@ -404,7 +404,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	// The rest runs without leaderMu, because callbacks may call the partition. The log already has its new high watermark, so a
 	// producer that gets its acknowledgement here can read its records at once.
 	if moved {
-		p.committed.completeUpTo(leaderEpoch, reached)
+		p.waitingWriters.completeUpTo(leaderEpoch, reached)
 	}
 	if isrChange != nil {
 		p.manager.isrs.enqueue(p, leaderEpoch, isrChange)

@@ -72,7 +72,7 @@ func (p *Partition) continuesLeadershipLocked(next *Role) bool {
 	}
 	now := p.role.Load()
 	isMirror := now.Mirror.IsReadOnly() || now.Mirror.State != next.Mirror.State
-	beginsAnew := isMirror || metadata.IsInternal(p.Topic) || p.handsOver.Load()
+	beginsAnew := isMirror || metadata.IsInternal(p.Topic) || p.appendsStopped.Load()
 	return next.LeaderEpoch == now.LeaderEpoch+1 && !beginsAnew
 }
 
@@ -99,7 +99,7 @@ func (p *Partition) beginEpoch(role *Role) error {
 	p.role.Store(role)
 	p.leader = nil
 	p.isSettled.Store(false)
-	p.handsOver.Store(false)
+	p.appendsStopped.Store(false)
 	l, err := p.Log()
 	switch {
 	case err != nil:
@@ -130,9 +130,9 @@ func (p *Partition) beginEpoch(role *Role) error {
 	var waiting []commitWaiter
 	if continues && p.leader != nil {
 		p.epochStart.Store(earlierStart)
-		p.committed.continueIn(role.LeaderEpoch)
+		p.waitingWriters.continueIn(role.LeaderEpoch)
 	} else {
-		waiting = p.committed.beginEpoch(role.LeaderEpoch)
+		waiting = p.waitingWriters.beginEpoch(role.LeaderEpoch)
 	}
 	p.leaderMu.Unlock()
 	if writesMarkers {
@@ -185,7 +185,7 @@ func (p *Partition) close(reason error) {
 	p.leader = nil
 	p.openErr.Store(&reason)
 	p.log.Store(nil)
-	waiting := p.committed.beginEpoch(-1)
+	waiting := p.waitingWriters.beginEpoch(-1)
 	p.leaderMu.Unlock()
 	for _, w := range waiting {
 		w.done(reason)

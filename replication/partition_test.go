@@ -364,7 +364,7 @@ func TestOutdatedReplicaServesNothing(t *testing.T) {
 	if isr := p.Role().ISR; len(isr) != 2 {
 		t.Errorf("it has taken the ISR %v, which may be newer than its settings", isr)
 	}
-	m.opts.IsDirected = func() bool { return true }
+	m.opts.GetsCommandsByRequest = func() bool { return true }
 	p.adoptISR(&metadata.Partition{Leader: 1, PartitionEpoch: 1, Replicas: []int32{1, 2}, ISR: []int32{1}})
 	if isr := p.Role().ISR; len(isr) != 1 {
 		t.Errorf("it has the ISR %v, and no command will bring the new one", isr)
@@ -379,7 +379,7 @@ func TestLeaderWithStalledDiskKeepsItsSuccessors(t *testing.T) {
 	defer logs.Close(context.Background())
 	now, isStalled := start, true
 	m := NewManager(Options{BrokerID: 1, Logs: logs, NoBackground: true, Now: func() time.Time { return now },
-		BrokerEpoch: func() int64 { return 1 }, NeedsSuccessors: func() bool { return isStalled }})
+		BrokerEpoch: func() int64 { return 1 }, HasStalledDisk: func() bool { return isStalled }})
 	defer m.Close()
 	p := mustApply(t, m, command(1, 1, 0, 0, 1, 2, 3))
 	appendTo(t, p, "a")

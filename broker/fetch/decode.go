@@ -98,7 +98,7 @@ func (f *fetch) reserveMemory(partitions int, continued *session, claimsFollower
 		partitions += continued.activeCount()
 	}
 	bytes := int64(partitions)*int64(fetchPartitionMemory) + int64(len(f.r.Body))
-	if bytes > network.FreeMemory {
+	if bytes > network.MaxUnreservedBytes {
 		return f.r.ReserveFetch(bytes, claimsFollower)
 	}
 	return nil

@@ -33,7 +33,7 @@ func (f *fetch) checkFollower(image *metadata.Image, p *fetchPartition, role *re
 // earlyFollowerHold if the follower knows a newer leader epoch than this broker. If the result is true, shouldDelayFollowerError has set
 // f.held.
 func (f *fetch) shouldDelayFollowerError(err error) bool {
-	if !f.replica || f.late.Load() || !errors.Is(err, protocol.ErrUnknownLeaderEpoch) || time.Now().After(f.holdUntil) {
+	if !f.replica || f.isLastRead.Load() || !errors.Is(err, protocol.ErrUnknownLeaderEpoch) || time.Now().After(f.holdUntil) {
 		return false
 	}
 	f.held.Store(true)

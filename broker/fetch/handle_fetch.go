@@ -17,7 +17,7 @@ import (
 //
 // HandleFetch decodes the request and finds its partitions. The method fetch.tryComplete then reads all partitions and responds if there
 // is enough data. Otherwise it parks the request with a waiter, which calls fetch.tryComplete again when enough bytes have arrived, the
-// deadline has passed or the connection closes. In the last two cases the flag fetch.late is set, which makes that read the final one.
+// deadline has passed or the connection closes. In the last two cases the flag fetch.isLastRead is set, which makes that read the final one.
 // After the response, fetch.release passes the memory on to another request.
 //
 // Invariant: only the call of fetch.tryComplete that sets fetch.ended sends the response.
@@ -44,16 +44,16 @@ type fetch struct {
 	hardLimit bool // maxBytes is a hard limit (v0-v2): not even the first batch may exceed it
 	deadline  time.Time
 
-	mu     sync.Mutex // serializes calls of fetch.tryComplete
-	waiter *replication.Waiter
-	late   atomic.Bool // the next read is the last, for example because the deadline has passed
+	mu         sync.Mutex // serializes calls of fetch.tryComplete
+	waiter     *replication.Waiter
+	isLastRead atomic.Bool // the next read is the last, for example because the deadline has passed
 	// held is set while the fetch waits for something other than new records: for this broker to learn the follower's newer leader epoch,
 	// or for memory to copy records.
-	held    atomic.Bool
-	starved bool // the last read left out records, because there was no memory to convert or copy them
-	ended   bool
+	held            atomic.Bool
+	lacksCopyMemory bool // the last read left out records, because there was no memory to convert or copy them
+	ended           bool
 
-	lentBytes int64 // memory reserved for downloaded blocks that the last read keeps in use; see reserveRemoteBlock
+	remoteBlockBytes int64 // memory reserved for downloaded blocks that the last read keeps in use; see reserveRemoteBlock
 
 	// Before the broker rejects a consumer's position as beyond the end of a partition, it must confirm that it still leads; see
 	// checkBeyondEnd. While that confirmation is in progress, the field confirming is a channel that is closed when the confirmation
@@ -208,7 +208,7 @@ func (f *fetch) loadSettings() {
 	if wait := f.req.MaxWaitMs; wait > 0 {
 		f.deadline = f.r.WaitDeadline(wait)
 	} else {
-		f.late.Store(true)
+		f.isLastRead.Store(true)
 	}
 }
 

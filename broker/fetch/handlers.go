@@ -32,15 +32,15 @@ type Handlers struct {
 	redirected redirectedClients
 	hurryUntil atomic.Int64 // Unix time in ns until which followers' fetches wait at most hurriedWait
 
-	detachedReplies *semaphore.Weighted // see maxDetachedReplies
-	rejectionProofs *semaphore.Weighted // see maxRejectionProofs
+	detachedReplies  *semaphore.Weighted // see maxDetachedReplies
+	outOfRangeProofs *semaphore.Weighted // see maxOutOfRangeProofs
 }
 
 // New returns the handlers of a broker. It opens their accounts in the memory budget c.Memory.
 func New(c *request.Context, opts Options) *Handlers {
 	sessions := newSessionCache(opts.SessionSlots, c.Memory.Open(mempool.Caches))
 	h := &Handlers{Context: c, sending: opts.Sending, sessions: sessions, detachedReplies: semaphore.NewWeighted(maxDetachedReplies),
-		rejectionProofs: semaphore.NewWeighted(maxRejectionProofs)}
+		outOfRangeProofs: semaphore.NewWeighted(maxOutOfRangeProofs)}
 	h.redirected.memory = c.Memory.Open(mempool.Tasks)
 	c.Memory.OnTick(sessions.shrink)
 	c.Memory.OnTick(h.redirected.count)

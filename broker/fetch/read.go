@@ -27,7 +27,7 @@ const maxInline = 1 << 20
 func (f *fetch) readAllPartitions() bool {
 	f.results = f.results[:0]
 	f.held.Store(false)
-	f.r.Scratch, f.starved, f.lentBytes = f.r.Scratch[:0], false, 0
+	f.r.Scratch, f.lacksCopyMemory, f.remoteBlockBytes = f.r.Scratch[:0], false, 0
 	f.confirming, f.lacksProof = nil, false
 	image := f.h.Image()
 	// A request without partitions normally gets its response at once. There are two exceptions, which wait. One is an incremental fetch:
@@ -84,11 +84,11 @@ func (f *fetch) readAllPartitions() bool {
 	if isPending && got == 0 {
 		f.waitForPending()
 	}
-	if f.starved {
+	if f.lacksCopyMemory {
 		f.noteNoConversionMemory()
 	}
 	// If memory is short, we send the records that we have, even if they are fewer than the client's minimum.
-	return enough || got >= f.minBytes || (f.starved && got > 0)
+	return enough || got >= f.minBytes || (f.lacksCopyMemory && got > 0)
 }
 
 // emptyResponse returns a partition's response without records, offsets or an error.
@@ -323,7 +323,7 @@ func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult,
 		}
 		if size := res.region.Size(); size > maxInline+inlineRegion || !f.r.ReserveFirstBatch(size) {
 			res.region.Release()
-			mayWait := !f.late.Load() && f.minBytes > 0 && !res.isRemote
+			mayWait := !f.isLastRead.Load() && f.minBytes > 0 && !res.isRemote
 			if mayWait {
 				return nil
 			}
@@ -334,7 +334,7 @@ func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult,
 	return f.copyRegion(res)
 }
 
-// reserveRegion reserves the memory for a copy of res.region. If there is too little memory, it sets f.starved, and replaces the region
+// reserveRegion reserves the memory for a copy of res.region. If there is too little memory, it sets f.lacksCopyMemory, and replaces the region
 // with a shorter or an empty one.
 //
 // The argument next is the offset after the region's records. reserveRegion returns it unchanged, unless it has read a shorter region. It
@@ -345,13 +345,13 @@ func (f *fetch) reserveRegion(l *log.Log, p *fetchPartition, res *fetchResult, n
 	if granted == size {
 		return next, nil
 	}
-	f.starved, res.out.RecordsSize = true, 0
+	f.lacksCopyMemory, res.out.RecordsSize = true, 0
 	res.region.Release()
 	if granted == 0 {
 		return next, nil
 	}
 	next, err := f.readFewer(l, p, res, int(granted))
-	f.r.HoldConverted(f.lentBytes + int64(len(f.r.Scratch)) + res.region.Size()) // a single batch may be larger than what was granted
+	f.r.HoldConverted(f.remoteBlockBytes + int64(len(f.r.Scratch)) + res.region.Size()) // a single batch may be larger than what was granted
 	return next, err
 }
 
@@ -463,7 +463,7 @@ func (f *fetch) appendConverted(codecs protocol.CodecUser, batches []byte, magic
 	for len(batches) > 0 {
 		if over := int64(len(scratch) - reserved); over > 0 {
 			if f.r.ReserveConverted(over) < over {
-				f.starved = true
+				f.lacksCopyMemory = true
 				break
 			}
 			reserved = len(scratch)

@@ -31,10 +31,10 @@ func (f *fetch) reserveRemoteBlock(res *fetchResult) bool {
 	// ReserveConverted may grant less than the size of the block. We then undo the reservation with HoldConverted, because the caller
 	// needs that memory for its copy.
 	if f.r.ReserveConverted(size) < size {
-		f.r.HoldConverted(f.lentBytes + int64(len(f.r.Scratch)))
+		f.r.HoldConverted(f.remoteBlockBytes + int64(len(f.r.Scratch)))
 		return false
 	}
-	f.lentBytes += size
+	f.remoteBlockBytes += size
 	return true
 }
 
@@ -44,12 +44,12 @@ func (f *fetch) reserveRemoteBlock(res *fetchResult) bool {
 func (f *fetch) waitForPending() {
 	wait := f.h.Config().Broker().RemoteFetchMaxWait
 	if f.confirming != nil {
-		wait = rejectionWait
+		wait = outOfRangeWait
 	}
 	f.minBytes = max(f.minBytes, 1)
 	if least := f.r.Received.Add(wait); f.waiter == nil && f.deadline.Before(least) {
 		f.deadline = least
-		f.late.Store(false)
+		f.isLastRead.Store(false)
 	}
 }
 

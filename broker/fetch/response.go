@@ -50,7 +50,7 @@ func (f *fetch) reply() {
 	} else {
 		f.h.Metrics.BytesOut.Add(bytes)
 		f.noteReading()
-		f.noteWithheld()
+		f.resetLookupInterval()
 	}
 	if f.rack != "" {
 		f.noteRedirections()
@@ -69,7 +69,7 @@ func (f *fetch) noteReading() {
 	defer response.End()
 	// To save work, we record only once a second that a partition is at its end. In a session we must record it every time, because the
 	// partition now becomes quiet, and later requests do not read it.
-	notesEnds := response.IsComplete || f.session != nil
+	notesEnds := response.MustNoteAll || f.session != nil
 	for i := range f.results {
 		res, result := &f.results[i], reading.AtEnd
 		switch {

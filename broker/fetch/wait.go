@@ -27,7 +27,7 @@ func (f *fetch) readOrPark() bool {
 		f.selectPartitions()
 		enough := f.readAllPartitions()
 		urgent := f.updateActive()
-		mustRespond := enough || urgent || f.late.Load() || (f.hasFollowerSession() && f.mustEndFollowerWait())
+		mustRespond := enough || urgent || f.isLastRead.Load() || (f.hasFollowerSession() && f.mustEndFollowerWait())
 		if mustRespond {
 			f.ended = true
 			return true
@@ -40,7 +40,7 @@ func (f *fetch) readOrPark() bool {
 		}
 		// park has found that the logs hold enough bytes. Either they have just arrived, or the read returned fewer because it stops at
 		// the end of a batch or a segment. Waiting would not help in either case, so we read once more and then respond.
-		f.late.Store(true)
+		f.isLastRead.Store(true)
 	}
 	return false
 }
@@ -126,9 +126,9 @@ func (f *fetch) availableBytes() int64 {
 	return sum
 }
 
-// expire ends the wait, so that the request responds with whatever is available. It sets f.late without locking f.mu. So if a read is in
+// expire ends the wait, so that the request responds with whatever is available. It sets f.isLastRead without locking f.mu. So if a read is in
 // progress, for example on a slow disk, that read sees the flag and becomes the last one.
 func (f *fetch) expire(waiter *replication.Waiter) {
-	f.late.Store(true)
+	f.isLastRead.Store(true)
 	waiter.Fire()
 }

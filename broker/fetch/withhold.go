@@ -29,12 +29,12 @@ import (
 // can have elected a new leader for the consumer to find.
 const leaderLookupInterval = 5 * time.Second
 
-// rejectionWait is how long a fetch without records may wait for a rejectionProof, even if the client has asked for a shorter wait.
-const rejectionWait = 2 * time.Second
+// outOfRangeWait is how long a fetch without records may wait for an outOfRangeProof, even if the client has asked for a shorter wait.
+const outOfRangeWait = 2 * time.Second
 
-// maxRejectionProofs limits how many rejectionProofs are in progress on the broker. Each connection has at most one, but a proof can
+// maxOutOfRangeProofs limits how many outOfRangeProofs are in progress on the broker. Each connection has at most one, but a proof can
 // continue for seconds after its connection has closed. So without this limit, a client could start any number of proofs by reconnecting.
-const maxRejectionProofs = 1024
+const maxOutOfRangeProofs = 1024
 
 // proofWaits is the state that a connection keeps once one of its fetches has needed a proof of leadership that the broker did not have.
 type proofWaits struct {
@@ -42,12 +42,12 @@ type proofWaits struct {
 	// withheldSince is when the connection's responses began to withhold an end for lack of a proof. It is zero if the last response did
 	// not do so.
 	withheldSince time.Time
-	// rejection is the connection's current rejectionProof, which is either in progress, or finished and not used yet. It is nil if there
+	// proof is the connection's current outOfRangeProof, which is either in progress, or finished and not used yet. It is nil if there
 	// is none. The connection keeps it because a fetch can get its response before the proof has finished, for example if other
 	// partitions have records. The next fetch then uses the proof.
-	rejection *rejectionProof
+	proof *outOfRangeProof
 
-	waiter atomic.Pointer[replication.Waiter] // wakes the fetch that is waiting for the rejectionProof to finish
+	waiter atomic.Pointer[replication.Waiter] // wakes the fetch that is waiting for the outOfRangeProof to finish
 }
 
 func (w *proofWaits) wake() {
@@ -56,7 +56,7 @@ func (w *proofWaits) wake() {
 	}
 }
 
-// rejectionProof is a confirmation of leadership that the broker needs before it rejects a consumer's position.
+// outOfRangeProof is a confirmation of leadership that the broker needs before it rejects a consumer's position.
 //
 // A consumer may fetch at a position beyond the end of the log. The broker normally rejects that with OFFSET_OUT_OF_RANGE, or reports
 // that the logs have diverged. But the consumer may have got its position from a newer leader that this broker does not know of. So the
@@ -64,13 +64,13 @@ func (w *proofWaits) wake() {
 //
 // The proof is valid only for the positions that the consumer had when the confirmation began. A later position could come from a leader
 // that was elected after the confirmation.
-type rejectionProof struct {
+type outOfRangeProof struct {
 	positions    uint64 // a hash of these positions; see positionsBeyondEnd
 	done         chan struct{}
 	confirmation *replication.Confirmation // set before done is closed
 }
 
-func (r *rejectionProof) isDone() bool {
+func (r *outOfRangeProof) isDone() bool {
 	select {
 	case <-r.done:
 		return true
@@ -114,11 +114,11 @@ func (f *fetch) withhold(p *fetchPartition, res *fetchResult, reason error) erro
 	return nil
 }
 
-// noteWithheld restarts the connection's leaderLookupInterval if this response does not withhold an end for lack of a proof. That is so
+// resetLookupInterval restarts the connection's leaderLookupInterval if this response does not withhold an end for lack of a proof. That is so
 // after a normal read. It is also so if the response carries errUnconfirmed, because withhold does not set f.lacksProof then.
 //
 // It is called for each response to a consumer, except for a throttled response.
-func (f *fetch) noteWithheld() {
+func (f *fetch) resetLookupInterval() {
 	w, hasWaited := f.c.ProofWaits.Load().(*proofWaits)
 	if !hasWaited {
 		return
@@ -172,17 +172,17 @@ func (f *fetch) confirmPositions() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// Start a confirmation if the connection has none, or only a finished one for other positions.
-	if w.rejection == nil || (w.rejection.positions != positions && w.rejection.isDone()) {
-		next := &rejectionProof{positions: positions, done: make(chan struct{})}
-		w.rejection = next
+	if w.proof == nil || (w.proof.positions != positions && w.proof.isDone()) {
+		next := &outOfRangeProof{positions: positions, done: make(chan struct{})}
+		w.proof = next
 		first := f.h.Replicas.BeginConfirmationFor(f.r.Arrived, partitions...)
 		next.confirmation = first
-		// If the broker is at maxRejectionProofs, we do not wait for the confirmation. An unfinished confirmation proves nothing, so this
+		// If the broker is at maxOutOfRangeProofs, we do not wait for the confirmation. An unfinished confirmation proves nothing, so this
 		// fetch withholds the end, and the next fetch tries again.
-		if first.IsSettled() || !f.h.rejectionProofs.TryAcquire(1) {
+		if first.IsSettled() || !f.h.outOfRangeProofs.TryAcquire(1) {
 			close(next.done)
 		} else {
-			slots := f.h.rejectionProofs
+			slots := f.h.outOfRangeProofs
 			first.Then(f.r.Context(), func(c *replication.Confirmation) {
 				defer slots.Release(1)
 				next.confirmation = c
@@ -191,11 +191,11 @@ func (f *fetch) confirmPositions() {
 			})
 		}
 	}
-	if w.rejection.positions != positions || !w.rejection.isDone() {
-		f.confirming = w.rejection.done
+	if w.proof.positions != positions || !w.proof.isDone() {
+		f.confirming = w.proof.done
 		return
 	}
-	f.confirmation, w.rejection = w.rejection.confirmation, nil
+	f.confirmation, w.proof = w.proof.confirmation, nil
 }
 
 // positionsBeyondEnd returns the partitions that the client may read and in which its position is beyond the end. It also returns a hash

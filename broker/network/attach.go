@@ -63,7 +63,7 @@ func (s *Server) countAsRepresented(c *Conn, client netip.Addr) error {
 	if err := s.connections.moveToClientAddress(c.listener.name, c.address(), client); err != nil {
 		return err
 	}
-	c.represents = client
+	c.representedAddress = client
 	return nil
 }
 

@@ -84,10 +84,10 @@ type Conn struct {
 	id       uint64
 	gone     chan struct{} // closed when the connection is closed; nil if its listener has neither TLS nor SASL
 
-	// represents is set if the peer is an intermediary, such as another broker, that sends requests on behalf of a client; see
+	// representedAddress is set if the peer is an intermediary, such as another broker, that sends requests on behalf of a client; see
 	// [Conn.Represent]. It is the IP address of that client. The connection then counts against max.connections.per.ip of this address
 	// instead of the peer's address. Guarded by Server.mu.
-	represents netip.Addr
+	representedAddress netip.Addr
 
 	// net is the transport: the TCP connection, or TLS on top of it. It changes only before the first request, with mu held.
 	net net.Conn
@@ -142,7 +142,7 @@ type Conn struct {
 	readAt       time.Time     // becomes Request.Received: the time of the last read, or the end of a wait for earlier requests
 	isHandling   bool          // the handler of the last request has not returned
 	resumedAt    time.Time     // when the last wait for a quota, for memory or for the client ended
-	slowRequest  receiveRateMeter
+	receiveRate  receiveRateMeter
 	omitted      map[int]error   // becomes Request.OmittedBatches; nil unless readOversized has returned the current frame
 	omittedBytes int             // by how much readOversized has shortened the current frame
 	frames       FrameHandler    // nil until Upgrade
@@ -173,17 +173,17 @@ type Conn struct {
 	inFlight int // the length of the request queue
 	// inline is the latest request if the reading goroutine is still starting requests, and will write the ready responses afterwards.
 	// Otherwise it is nil. The response to this request needs no separate goroutine to write it; see markResponded.
-	inline  *Request
-	out     outputBuffer // responses in order, not yet taken by a writer
-	spare   outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
-	writing bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
-	sent    int64        // the value of Server.coarseNow when a write last began or made progress
-	unsent  int          // bytes in the output buffer or being written
-	held    int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
-	hangUp  *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
-	closed  bool
-	alarm   *time.Timer // fires when the wait of a request needs a check; nil until it is first set
-	alarmAt time.Time   // zero while the alarm is not set
+	inline            *Request
+	out               outputBuffer // responses in order, not yet taken by a writer
+	spare             outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
+	writing           bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
+	lastWriteProgress int64        // the value of Server.coarseNow when a write last began or made progress
+	unsent            int          // bytes in the output buffer or being written
+	held              int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
+	hangUp            *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
+	closed            bool
+	alarm             *time.Timer // fires when the wait of a request needs a check; nil until it is first set
+	alarmAt           time.Time   // zero while the alarm is not set
 }
 
 func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
@@ -367,7 +367,7 @@ func (c *Conn) readLoop() error {
 // sending a single byte from time to time.
 func (c *Conn) readAndMeasureRate() error {
 	if c.start == c.end {
-		c.slowRequest.markComplete()
+		c.receiveRate.markComplete()
 		if err := c.readAvailable(); err != nil {
 			return err
 		}
@@ -380,7 +380,7 @@ func (c *Conn) readAndMeasureRate() error {
 		return err
 	}
 	if c.hasFrame() {
-		c.slowRequest.markComplete()
+		c.receiveRate.markComplete()
 		c.markActive()
 	}
 	return nil
@@ -389,14 +389,14 @@ func (c *Conn) readAndMeasureRate() error {
 // readRestOfRequest reads more bytes of a partially received request. It records them as progress, both for minRequestRate and for the
 // incomingPool.
 func (c *Conn) readRestOfRequest() error {
-	c.slowRequest.markWaiting(c.server.coarseNow.Load())
+	c.receiveRate.markWaiting(c.server.coarseNow.Load())
 	received, err := c.awaitBytes()
 	if err != nil {
 		return err
 	}
 	enough := minRequestRate * int(slowRequestWindow/time.Second)
 	c.arrival.arrived.Add(int64(received))
-	if c.slowRequest.countReceived(c.server.coarseNow.Load(), received, enough) {
+	if c.receiveRate.countReceived(c.server.coarseNow.Load(), received, enough) {
 		c.markActive()
 	}
 	// c.slice.Resume may make this goroutine wait while other connections run. On a busy broker that can take longer than

@@ -79,7 +79,7 @@ func (c *Conn) beginAuthentication() error {
 }
 
 func (c *Conn) newGate(gate *auth.GateOptions, overTLS bool) *auth.Gate {
-	return auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.gone})
+	return auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, RunSlowWork: c.runSlowAuthWork, Gone: c.gone})
 }
 
 // tryCertificateBeforeSASL lets a client skip SASL if its certificate maps to a principal. If the result isDecided is true, c.gate has

@@ -251,7 +251,7 @@ func (c *Conn) flush() error {
 // ran before the first write, it would consider the client stalled.
 func (c *Conn) beginWritingLocked() {
 	c.writing = true
-	c.sent = c.server.coarseNow.Load()
+	c.lastWriteProgress = c.server.coarseNow.Load()
 }
 
 // writeLoop writes until c.out is empty. The caller must have set c.writing, and must not hold c.mu. If a write fails, writeLoop closes the
@@ -273,7 +273,7 @@ func (c *Conn) writeLoop() error {
 		taken := c.out
 		c.out = c.spare
 		c.spare = outputBuffer{}
-		c.sent = c.server.coarseNow.Load()
+		c.lastWriteProgress = c.server.coarseNow.Load()
 		c.mu.Unlock()
 
 		size, held := taken.size, len(taken.bytes)

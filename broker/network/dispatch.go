@@ -125,7 +125,7 @@ func (r *Request) decode() (err error) {
 	if err := r.awaitEstimatedResponse(len(r.Body), estimate.Elements); err != nil {
 		return err
 	}
-	if memory > FreeMemory {
+	if memory > MaxUnreservedBytes {
 		r.Conn.awaitQueueRoom() // a client that does not read its responses must not hold memory while it waits
 		pool := clientWork
 		if r.isBetweenNodes() {
@@ -203,6 +203,6 @@ const elementMemory = 256
 // characters, or a partition number.
 const maxWork = 64 << 20
 
-// FreeMemory is how much memory a request may use without reserving it from the pool. The total of this unreserved memory is still bounded,
+// MaxUnreservedBytes is how much memory a request may use without reserving it from the pool. The total of this unreserved memory is still bounded,
 // because the number of requests in flight is limited.
-const FreeMemory = 16 << 10
+const MaxUnreservedBytes = 16 << 10

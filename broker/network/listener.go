@@ -230,8 +230,8 @@ func (s *Server) removeConn(c *Conn) {
 		return
 	}
 	s.unauthenticated.remove(c)
-	if c.represents.IsValid() { // needs no lock: the field cannot change once the connection has left s.conns
-		s.connections.releaseRepresented(c.listener.name, c.represents)
+	if c.representedAddress.IsValid() { // needs no lock: the field cannot change once the connection has left s.conns
+		s.connections.releaseRepresented(c.listener.name, c.representedAddress)
 		return
 	}
 	s.connections.release(c.listener.name, c.address())
@@ -290,9 +290,9 @@ func (s *Server) sweepLoop(ctx context.Context) {
 	}
 }
 
-// maxLingering limits how many refused connections exceedsConnectionQuota keeps open at a time. Further ones are closed at once, so that a
+// maxDelayedCloses limits how many refused connections exceedsConnectionQuota keeps open at a time. Further ones are closed at once, so that a
 // flood of connections does not use up our file descriptors.
-const maxLingering = 1000
+const maxDelayedCloses = 1000
 
 // exceedsConnectionQuota applies the connection creation quota of the client's address (KIP-612), and reports whether the connection
 // exceeds it. As in Apache Kafka, such a connection is not closed at once but after a delay of at most one quota window.
@@ -302,7 +302,7 @@ func (s *Server) exceedsConnectionQuota(nc net.Conn) bool {
 	if d == 0 {
 		return false
 	}
-	if s.lingering.Add(1) > maxLingering {
+	if s.lingering.Add(1) > maxDelayedCloses {
 		s.lingering.Add(-1)
 		nc.Close()
 		return true

@@ -105,9 +105,9 @@ type codeFields struct {
 type codeField struct {
 	index   int
 	message []int // the index of the field with the code's message; nil if there is none
-	// isSecond is true for each error code of a struct except the first. A struct counts as at most one success, so such a code is counted
+	// isAdditional is true for each error code of a struct except the first. A struct counts as at most one success, so such a code is counted
 	// only if it is not NONE.
-	isSecond bool
+	isAdditional bool
 }
 
 func findCodeFields(t reflect.Type) *codeFields {
@@ -116,7 +116,7 @@ func findCodeFields(t reflect.Type) *codeFields {
 		switch f := t.Field(i); {
 		case f.Type.Kind() == reflect.Int16 && (f.Name == "ErrorCode" || f.Name == "Error" || f.Name == "AcknowledgeErrorCode"):
 			message, _ := t.FieldByName(strings.TrimSuffix(f.Name, "Code") + "Message")
-			fields.codes = append(fields.codes, codeField{index: i, message: message.Index, isSecond: len(fields.codes) > 0})
+			fields.codes = append(fields.codes, codeField{index: i, message: message.Index, isAdditional: len(fields.codes) > 0})
 		case slices.Contains(nameFields, f.Name):
 			fields.names = append(fields.names, f)
 		case f.Type.Kind() == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct:
@@ -132,7 +132,7 @@ func findCodeFields(t reflect.Type) *codeFields {
 
 func (f *codeFields) count(r *Request, v reflect.Value) {
 	for _, field := range f.codes {
-		if code := protocol.ErrorCode(v.Field(field.index).Int()); code != protocol.None || !field.isSecond {
+		if code := protocol.ErrorCode(v.Field(field.index).Int()); code != protocol.None || !field.isAdditional {
 			r.CountCode(code)
 		}
 	}

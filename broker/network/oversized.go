@@ -41,7 +41,7 @@ func (c *Conn) readOversized(key int16, size int) ([]byte, error) {
 	c.start += 4
 	s := shortener{conn: c, left: size, maxBytes: most, tooLarge: tooLarge, omitted: map[int]error{}}
 	s.copyRequest()
-	c.slowRequest.markComplete()
+	c.receiveRate.markComplete()
 	c.readAt = time.Now()
 	c.arrivedAt = c.readAt
 	c.omitted, c.omittedBytes = s.omitted, size-len(s.out)

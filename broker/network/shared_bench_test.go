@@ -53,8 +53,8 @@ func BenchmarkSharedCounter(b *testing.B) {
 func BenchmarkSharedMemoryPool(b *testing.B) {
 	p := newMemoryPool(mempool.New(64 << 30).Open(mempool.Decoded))
 	for b.Loop() {
-		p.acquire(FreeMemory)
-		p.Release(FreeMemory)
+		p.acquire(MaxUnreservedBytes)
+		p.Release(MaxUnreservedBytes)
 	}
 }
 

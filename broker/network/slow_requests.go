@@ -71,7 +71,7 @@ func (s *Server) sweepConnections(now int64) {
 	s.mu.Lock()
 	for c := range s.conns {
 		switch {
-		case c.slowRequest.tooSlow(now) && !c.hasUnreadInput():
+		case c.receiveRate.tooSlow(now) && !c.hasUnreadInput():
 			slow = append(slow, c)
 		case c.stalledFor(now) > stall:
 			stalled = append(stalled, c)
@@ -119,13 +119,13 @@ func (c *Conn) stalledFor(now int64) int64 {
 	if !c.writing {
 		return 0
 	}
-	return now - c.sent
+	return now - c.lastWriteProgress
 }
 
 // noteWriteProgress records that the client has read some of what is being sent.
 func (c *Conn) noteWriteProgress() {
 	c.mu.Lock()
-	c.sent = c.server.coarseNow.Load()
+	c.lastWriteProgress = c.server.coarseNow.Load()
 	c.mu.Unlock()
 	c.markActive() // a client that reads slowly is not idle
 }

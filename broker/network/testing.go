@@ -65,7 +65,7 @@ func (t Testing) Waiting() (requests, responses int) {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	for c := range t.s.conns {
-		if c.slowRequest.since.Load() != 0 {
+		if c.receiveRate.since.Load() != 0 {
 			requests++
 		}
 		c.mu.Lock()

@@ -32,7 +32,7 @@ type unauthenticatedClients struct {
 	limits unauthenticatedLimits
 	now    func() time.Time
 	// cpuSlots is a semaphore that limits how many CPUs work for unauthenticated clients. Its slots are for short steps
-	// only. Long work, such as hashing a password, has a separate limit: see auth.Peer.Aside.
+	// only. Long work, such as hashing a password, has a separate limit: see auth.Peer.RunSlowWork.
 	cpuSlots *limit.FairSemaphore
 	// newLogins is the queue of the logins that have not begun. It lets only a few of them at a time wait for cpuSlots; see acquireCPUSlot.
 	newLogins *limit.FairSemaphore

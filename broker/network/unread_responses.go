@@ -60,7 +60,7 @@ func (v *responseReservation) unreadFor(now int64) int64 {
 	if c.closed || (builtAt == 0 && !c.writing) {
 		return 0
 	}
-	return now - max(c.sent, builtAt)
+	return now - max(c.lastWriteProgress, builtAt)
 }
 
 // reportUnread counts and logs a connection that is closed because of the memory of unread responses.
@@ -87,7 +87,7 @@ func (s *Server) findUnread(now int64) (found []unreadResponses) {
 			continue
 		}
 		c.mu.Lock()
-		seconds := now - max(c.sent, c.convertedSince.Load())
+		seconds := now - max(c.lastWriteProgress, c.convertedSince.Load())
 		c.mu.Unlock()
 		if seconds <= int64(maxUnreadWhenShort/time.Second) {
 			continue

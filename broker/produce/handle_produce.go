@@ -35,12 +35,12 @@ type produce struct {
 	waits      []produceWait // partitions whose acknowledgement has to wait
 	// verified lists the partitions that receive transactional batches, in the order of the request, each with the result of its
 	// verification. It is cleared after the last append.
-	verified []verifiedPartition
-	passed   int          // the index in verified at which verificationOf continues its search
-	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.parkUntilAcked has registered them all
-	mu       sync.Mutex   // guards the fields resp and ended while acknowledgements arrive
-	ended    bool         // onAck or onTimeout has taken on the task of sending the response
-	gaveUp   atomic.Bool  // the timeout has passed
+	verified     []verifiedPartition
+	nextVerified int          // the index in verified at which verificationOf continues its search
+	left         atomic.Int32 // outstanding acknowledgements, plus one until produce.parkUntilAcked has registered them all
+	mu           sync.Mutex   // guards the fields resp and ended while acknowledgements arrive
+	ended        bool         // onAck or onTimeout has taken on the task of sending the response
+	gaveUp       atomic.Bool  // the timeout has passed
 
 	// unproven has a key for each partition that lacked a proof of leadership when produce.awaitProof began. The value is the error with
 	// which the partition is rejected. If the proof arrived during the wait, there is no error. The map is not created if no partition
@@ -343,7 +343,7 @@ func (p *produce) isIdempotent() bool {
 // awaitSuccessor is called if this broker has lost the leadership of a partition while the request waited. It acknowledges the records if
 // the next leader commits them soon. Otherwise the partition gets NOT_LEADER_OR_FOLLOWER. It does not block.
 func (p *produce) awaitSuccessor(w *produceWait) {
-	w.partition.WhenKept(w.ack, func(err error) { p.onAck(w.index, err) })
+	w.partition.WhenCommittedBySuccessor(w.ack, func(err error) { p.onAck(w.index, err) })
 }
 
 // onAck is called once for each entry of p.waits, with the partition's index in the response. produce.parkUntilAcked calls it once more,

@@ -163,10 +163,10 @@ func (p *produce) verificationError(code protocol.ErrorCode, isMissing bool) err
 // rejects the batch. It must be called for the partition that was most recently added to the response.
 func (p *produce) verificationOf(asked *protocol.ProducePartition) (*log.Verification, error) {
 	// p.verified has the same order as the response, so the search continues where the previous call stopped.
-	for p.passed < len(p.verified) && p.verified[p.passed].place < len(p.resp.Partitions)-1 {
-		p.passed++
+	for p.nextVerified < len(p.verified) && p.verified[p.nextVerified].place < len(p.resp.Partitions)-1 {
+		p.nextVerified++
 	}
-	if rest := p.verified[p.passed:]; len(rest) > 0 && rest[0].asked == asked {
+	if rest := p.verified[p.nextVerified:]; len(rest) > 0 && rest[0].asked == asked {
 		return rest[0].verification, rest[0].err
 	}
 	return nil, protocol.ErrInvalidTxnState
@@ -180,5 +180,5 @@ func (p *produce) endVerifications() {
 		}
 	}
 	clear(p.verified)
-	p.verified, p.passed = p.verified[:0], 0
+	p.verified, p.nextVerified = p.verified[:0], 0
 }

@@ -38,20 +38,20 @@ type Manager struct {
 
 	mu               sync.Mutex
 	sensors          map[sensorKey]*sensor
-	places           limit.FairShare[limit.Client] // counts the sensors of each client against MaxSensors; overflow sensors do not count
+	sensorCounts     limit.FairShare[limit.Client] // counts the sensors of each client against MaxSensors; overflow sensors do not count
 	nextExpiryScanMs int64                         // the earliest time for the next search for idle sensors
 }
 
 type sensorKey struct {
-	kind   Kind
-	entity metadata.QuotaEntity
-	others limit.Client // set only for an overflow sensor (see Options.MaxSensors): the client that it belongs to
+	kind       Kind
+	entity     metadata.QuotaEntity
+	overflowOf limit.Client // set only for an overflow sensor (see Options.MaxSensors): the client that it belongs to
 }
 
 // sensor measures one kind of use, for all clients that share the quota.
 type sensor struct {
 	key   sensorKey
-	owner limit.Client // the client for which Manager.places counts this sensor
+	owner limit.Client // the client for which Manager.sensorCounts counts this sensor
 
 	mu        sync.Mutex
 	window    rateWindow
@@ -72,7 +72,7 @@ func NewManager(opts Options) *Manager {
 	opts.MaxSensors = cmp.Or(opts.MaxSensors, 10_000)
 	opts.IdleAfter = cmp.Or(opts.IdleAfter, time.Hour)
 	m := &Manager{opts: opts, began: time.Now(), nextExpiryScanMs: math.MinInt64, sensors: map[sensorKey]*sensor{}}
-	m.places.Max = opts.MaxSensors
+	m.sensorCounts.Max = opts.MaxSensors
 	m.limits.Store(&Limits{})
 	return m
 }
@@ -102,10 +102,10 @@ func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *senso
 		m.expireLocked(now)
 		m.nextExpiryScanMs = nowMs + 1000 // otherwise each new client id would trigger a scan of all sensors
 	}
-	if !m.places.Take(by) {
+	if !m.sensorCounts.Take(by) {
 		// The client may create no more sensors, so it gets its overflow sensor. Many clients could fill the memory with overflow sensors
 		// too. So beyond a second limit, all further clients share a single sensor for each kind.
-		key = sensorKey{kind: key.kind, entity: metadata.QuotaEntity{User: namedQuota(by.Principal.Name)}, others: by}
+		key = sensorKey{kind: key.kind, entity: metadata.QuotaEntity{User: namedQuota(by.Principal.Name)}, overflowOf: by}
 		if m.sensors[key] == nil && len(m.sensors) >= 4*m.opts.MaxSensors {
 			key = sensorKey{kind: key.kind}
 		}
@@ -120,7 +120,7 @@ func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *senso
 
 // isOverflow reports whether this is the key of an overflow sensor; see Options.MaxSensors.
 func (k *sensorKey) isOverflow() bool {
-	return k.others != limit.Client{} || k.entity == metadata.QuotaEntity{}
+	return k.overflowOf != limit.Client{} || k.entity == metadata.QuotaEntity{}
 }
 
 // elapsedMs returns the time since the manager began, in milliseconds. It uses the monotonic clock: if the wall clock were set
@@ -143,7 +143,7 @@ func (m *Manager) expireLocked(now time.Time) {
 			s.dead = true
 			delete(m.sensors, key)
 			if !key.isOverflow() {
-				m.places.Add(s.owner, -1)
+				m.sensorCounts.Add(s.owner, -1)
 			}
 		}
 		s.mu.Unlock()

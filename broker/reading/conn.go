@@ -64,7 +64,7 @@ type Conn struct {
 	mu         sync.Mutex
 	cursors    map[protocol.TopicPartition]*cursor // nil unless the connection is in a Table
 	fetchedMs  int64                               // when the last fetch was received, in Unix milliseconds
-	completeMs int64                               // like fetchedMs, for the last fetch whose Response.IsComplete was true
+	completeMs int64                               // like fetchedMs, for the last fetch whose Response.MustNoteAll was true
 }
 
 // Identify sets c.Client, and returns c. Only the first call has an effect. c may be nil.
@@ -128,13 +128,13 @@ const (
 // A "run" is a series of fetches that return records at rising offsets. If the consumer gets records at the same or an earlier offset
 // again, for example because it failed to process them, a new run begins.
 type cursor struct {
-	conn       *Conn  // constant
-	isRemoved  bool   // Table.Sweep has removed the cursor, but a Hint may still point to it
-	last       Result // the result of the last fetch
-	next       int64  // the offset of the next fetch, if the consumer continues without a seek
-	from       int64  // the connection has fetched all records between the offsets from and next
-	advancedMs int64  // when the field next was last increased
-	passed     int64  // how many offsets the consumer has skipped between its fetches
+	conn           *Conn  // constant
+	isRemoved      bool   // Table.Sweep has removed the cursor, but a Hint may still point to it
+	last           Result // the result of the last fetch
+	next           int64  // the offset of the next fetch, if the consumer continues without a seek
+	from           int64  // the connection has fetched all records between the offsets from and next
+	advancedMs     int64  // when the field next was last increased
+	skippedOffsets int64  // how many offsets the consumer has skipped between its fetches
 
 	startedMs     int64 // when the present run began; 0 before the first run
 	start, served int64 // the fetch offsets of the first and the last fetch of the run
@@ -145,7 +145,7 @@ func (c *cursor) note(result Result, offset, next, nowMs int64) {
 	// A jump forward counts as skipped offsets, with two exceptions. The first fetch may begin anywhere. And a consumer that was
 	// redirected has read the offsets in between from the other replica.
 	if offset > c.next && c.next > 0 && c.last != Redirected {
-		c.passed += offset - c.next
+		c.skippedOffsets += offset - c.next
 	}
 	if offset > c.next || offset < c.from {
 		c.from = offset
@@ -169,12 +169,12 @@ type Response struct {
 	table *Table
 	conn  *Conn
 	nowMs int64
-	// IsComplete tells the caller that it must call [Response.Note] for every partition of this response. It is true once per second for
+	// MustNoteAll tells the caller that it must call [Response.Note] for every partition of this response. It is true once per second for
 	// each connection.
 	//
 	// If it is false, the caller may save work by skipping the partitions in which the consumer has reached the end. The caller must not
 	// skip a partition that the next fetch will not read again, as happens in a fetch session.
-	IsComplete bool
+	MustNoteAll bool
 }
 
 // Begin starts to record the response to a fetch that arrived on c at the time received. The caller must call [Response.End].
@@ -183,7 +183,7 @@ func (t *Table) Begin(c *Conn, received time.Time) Response {
 	r := Response{table: t, conn: c, nowMs: received.UnixMilli()}
 	c.fetchedMs = r.nowMs
 	if r.nowMs/1000 != c.completeMs/1000 {
-		r.IsComplete, c.completeMs = true, r.nowMs
+		r.MustNoteAll, c.completeMs = true, r.nowMs
 	}
 	return r
 }

@@ -137,7 +137,7 @@ func (t *Table) Find(o adminapi.LogOffset, start, end int64, now time.Time) (fou
 			continue
 		}
 		found.IsSeen = true
-		found.Passed += at.passed
+		found.Passed += at.skippedOffsets
 		found.Next, found.AdvancedMs = max(found.Next, at.next), max(found.AdvancedMs, at.advancedMs)
 		found.IsHidden = found.IsHidden || at.last == Redirected
 		if c.IsOpen() {

@@ -143,9 +143,9 @@ func (m *StateManager) TakeSnapshot() error {
 	return nil
 }
 
-// RestoreSnapshot recreates a snapshot file that is missing or damaged. The caller has rebuilt the partition's state at the snapshot's
+// RewriteSnapshot recreates a snapshot file that is missing or damaged. The caller has rebuilt the partition's state at the snapshot's
 // offset, and passes it as the argument `past`. The file is written atomically and durably. The producers in m do not change.
-func (m *StateManager) RestoreSnapshot(past *StateManager) error {
+func (m *StateManager) RewriteSnapshot(past *StateManager) error {
 	m.AddSnapshot(past.endOffset)
 	return vfs.ReplaceFile(m.fs, past.snapshotPath(past.endOffset), AppendSnapshot(nil, past.snapshotEntries()))
 }
