@@ -84,9 +84,10 @@ type Conn struct {
 	id       uint64
 	gone     chan struct{} // closed when the connection is closed; nil if its listener has neither TLS nor SASL
 
-	// represents is the address of the represented client after a call of Represent. The connection counts against max.connections.per.ip
-	// of that address. Guarded by Server.mu.
-	represents netip.Addr
+	// representedAddress is set if the peer is an intermediary, such as another broker, that sends requests on behalf of a client; see
+	// [Conn.Represent]. It is the IP address of that client. The connection then counts against max.connections.per.ip of this address
+	// instead of the peer's address. Guarded by Server.mu.
+	representedAddress netip.Addr
 
 	// net is the transport: the TCP connection, or TLS on top of it. It changes only before the first request, with mu held.
 	net net.Conn
@@ -100,8 +101,8 @@ type Conn struct {
 	authPending     atomic.Bool            // if true, authTimer closes the connection when it fires
 	failureReported atomic.Bool            // a failed authentication has been logged
 	loginID         atomic.Pointer[string] // the client id of SaslHandshake; nil before that request
-	lingers         atomic.Bool            // the client gets time to read the last response, see lingeringClose
-	waiting         unauthenticatedEntry   // its place in the lists of unauthenticated clients; guarded by Server.unauthenticated.mu
+	lingers         atomic.Bool            // the close is delayed, so that the client can read the last response; see lingeringClose
+	waiting         unauthenticatedEntry   // the connection's entry in the lists of unauthenticated clients; guarded by Server.unauthenticated.mu
 	charged         int                    // bytes of buf that count against the memory limit of unauthenticated clients
 
 	loginClock    loginClock
@@ -127,9 +128,9 @@ type Conn struct {
 	start    int // buf[start:end] has been read and not been parsed
 	end      int
 	clientID string // the client id of the last request; cached because it rarely changes
-	// lastAPI is the API of the last request, or nil before the first request. To decide whether the next request may start while others
-	// are in flight, mayOverlap compares it only with lastAPI. That is enough, because the last request started only if it was allowed to
-	// overlap with all the others.
+	// lastAPI is the API of the last request, or nil before the first request. mayOverlap uses it to decide whether a new request may start
+	// while others are in flight. The other requests in flight need no check, because the last request passed the same check against them
+	// when it started.
 	lastAPI      *API
 	largestFrame int                   // largest complete frame so far; makeRoom allocates that much in one step
 	readFn       func(fd uintptr) bool // tryRead, stored here so that a read does not allocate a closure
@@ -141,7 +142,7 @@ type Conn struct {
 	readAt       time.Time     // becomes Request.Received: the time of the last read, or the end of a wait for earlier requests
 	isHandling   bool          // the handler of the last request has not returned
 	resumedAt    time.Time     // when the last wait for a quota, for memory or for the client ended
-	slowRequest  receiveRateMeter
+	receiveRate  receiveRateMeter
 	omitted      map[int]error   // becomes Request.OmittedBatches; nil unless readOversized has returned the current frame
 	omittedBytes int             // by how much readOversized has shortened the current frame
 	frames       FrameHandler    // nil until Upgrade
@@ -157,7 +158,7 @@ type Conn struct {
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.memoryAccount
 
-	converted      atomic.Int64 // bytes of unsent records; see convertedMemory
+	converted      atomic.Int64 // bytes of records that unsent responses hold in memory rather than in log files; see convertedMemory
 	convertedSince atomic.Int64 // when Conn.converted last rose from 0, in seconds of Server.coarseNow
 
 	multiplexed atomic.Bool // see Multiplex
@@ -169,18 +170,20 @@ type Conn struct {
 	room     sync.Cond // waits on mu; signaled when requests in flight or unsent bytes decrease, or the connection closes
 	head     *Request  // the head of the request queue: the oldest request whose response has not moved to Conn.out
 	tail     *Request
-	inFlight int          // the length of the request queue
-	inline   *Request     // the latest request, while the reading goroutine is going to write its response itself; see markResponded
-	out      outputBuffer // responses in order, not yet taken by a writer
-	spare    outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
-	writing  bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
-	sent     int64        // the value of Server.coarseNow when a write last began or made progress
-	unsent   int          // bytes in the output buffer or being written
-	held     int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
-	hangUp   *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
-	closed   bool
-	alarm    *time.Timer // fires when the wait of a request needs a check; nil until it is first set
-	alarmAt  time.Time   // zero while the alarm is not set
+	inFlight int // the length of the request queue
+	// inline is the latest request if the reading goroutine is still starting requests, and will write the ready responses afterwards.
+	// Otherwise it is nil. The response to this request needs no separate goroutine to write it; see markResponded.
+	inline            *Request
+	out               outputBuffer // responses in order, not yet taken by a writer
+	spare             outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
+	writing           bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
+	lastWriteProgress int64        // the value of Server.coarseNow when a write last began or made progress
+	unsent            int          // bytes in the output buffer or being written
+	held              int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
+	hangUp            *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
+	closed            bool
+	alarm             *time.Timer // fires when the wait of a request needs a check; nil until it is first set
+	alarmAt           time.Time   // zero while the alarm is not set
 }
 
 func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
@@ -230,7 +233,7 @@ func (c *Conn) ClientID() string { return c.clientID }
 // call it.
 func (c *Conn) IsClosedByClient() bool { return c.isClosedByClient }
 
-// Handler returns what [Handler.Connect] has returned for the connection.
+// Handler returns the handler that [Handler.Connect] has returned for the connection.
 func (c *Conn) Handler() ConnHandler { return c.handler }
 
 // address returns the client's address without an IPv6 zone.
@@ -364,7 +367,7 @@ func (c *Conn) readLoop() error {
 // sending a single byte from time to time.
 func (c *Conn) readAndMeasureRate() error {
 	if c.start == c.end {
-		c.slowRequest.markComplete()
+		c.receiveRate.markComplete()
 		if err := c.readAvailable(); err != nil {
 			return err
 		}
@@ -377,7 +380,7 @@ func (c *Conn) readAndMeasureRate() error {
 		return err
 	}
 	if c.hasFrame() {
-		c.slowRequest.markComplete()
+		c.receiveRate.markComplete()
 		c.markActive()
 	}
 	return nil
@@ -386,14 +389,14 @@ func (c *Conn) readAndMeasureRate() error {
 // readRestOfRequest reads more bytes of a partially received request. It records them as progress, both for minRequestRate and for the
 // incomingPool.
 func (c *Conn) readRestOfRequest() error {
-	c.slowRequest.markWaiting(c.server.coarseNow.Load())
+	c.receiveRate.markWaiting(c.server.coarseNow.Load())
 	received, err := c.awaitBytes()
 	if err != nil {
 		return err
 	}
 	enough := minRequestRate * int(slowRequestWindow/time.Second)
 	c.arrival.arrived.Add(int64(received))
-	if c.slowRequest.countReceived(c.server.coarseNow.Load(), received, enough) {
+	if c.receiveRate.countReceived(c.server.coarseNow.Load(), received, enough) {
 		c.markActive()
 	}
 	// c.slice.Resume may make this goroutine wait while other connections run. On a busy broker that can take longer than
