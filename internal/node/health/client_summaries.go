@@ -28,6 +28,13 @@ func summarizeFailing(f *activity.Failing) string {
 	return strings.Replace(words, "%s", place, 1)
 }
 
+// isOtherRetry reports whether a failure has the code NOT_ENOUGH_REPLICAS for another reason than a short ISR. The broker also sends that
+// code when a producer only has to retry later, for example while its transaction cannot be verified, because every client retries after
+// it. A notice that took the code literally would send the operator in search of a missing broker.
+func isOtherRetry(f *activity.Failing) bool {
+	return f.Code == protocol.ErrNotEnoughReplicas && f.Reason != "" && !strings.Contains(f.Reason, "current ISR")
+}
+
 // wordsFor returns a summary in which %s stands for the resource or the listener.
 func wordsFor(f *activity.Failing) string {
 	switch f.Code {
@@ -67,6 +74,9 @@ func wordsFor(f *activity.Failing) string {
 	case protocol.ErrCorruptMessage:
 		return "cannot " + verbOf(f.API) + " %s: a batch is not valid"
 	case protocol.ErrNotEnoughReplicas, protocol.ErrNotEnoughReplicasAfterAppend:
+		if isOtherRetry(f) {
+			return "has to retry its writes to %s"
+		}
 		return "cannot write to %s: too few replicas are in sync"
 	case protocol.ErrNotLeaderOrFollower, protocol.ErrFencedLeaderEpoch, protocol.ErrUnknownLeaderEpoch, protocol.ErrLeaderNotAvailable:
 		return "finds no leader for %s"

@@ -68,6 +68,9 @@ func describeFailing(f activity.Failing, others []incident.Incident) incident.In
 	if f.Reason != "" && f.Advice == "" && (f.Listener != "" || strings.Contains(row.Advice, "as the reason says")) {
 		i.Step = fmt.Sprintf("correct the client: %q", f.Reason)
 	}
+	if isOtherRetry(&f) {
+		i.Advice, i.Step = "remove the cause that the reason names", fmt.Sprintf("remove the cause: %q", f.Reason)
+	}
 	if len(f.Grants) > 0 {
 		i.Step = stepOfGrant(f.Grants[0])
 	}
