@@ -87,7 +87,8 @@ func (d *dataDir) recheckSpaceIfFull() {
 	}
 }
 
-// checkSpace measures the free space and updates whether records are rejected.
+// checkSpace measures the free space and updates whether records are rejected. It does nothing if records are rejected because a write
+// has failed, since the free space does not show whether writes work again.
 func (d *dataDir) checkSpace() {
 	if r := d.space.fullErr.Load(); r == nil || r.Err == nil {
 		d.updateSpace(r)

@@ -43,8 +43,9 @@ func (p *Partition) appendFromLeader(leaderEpoch int32, batches []byte, leaderHi
 			return info, err
 		}
 		p.Traffic.ReplicationBytesIn.Add(int64(info.Size))
-		// The leader's high watermark waits for every in-sync replica. So if it has already passed these batches, this replica is
-		// catching up on old records. NoteCopied then lets the log forget the expired producers of those records, to save memory.
+		// The leader's high watermark waits for every in-sync replica. So if it has already passed these batches, this replica is not in
+		// sync, and is copying old records. Old records can name millions of producers that expired long ago. NoteCopied lets the log
+		// forget those producers, which would otherwise fill the memory.
 		if info.Size > 0 && info.FirstOffset < leaderHighWatermark {
 			l.NoteCopied(leaderHighWatermark)
 		}

@@ -178,7 +178,7 @@ type Manager struct {
 	isrs     *isrUpdates
 	fetchers *fetcherSet
 	senders  streamSenders
-	pieces   compress.Pieces // compresses and decompresses the stream sections that have no history
+	pieces   compress.Pieces // the codec for stream data that is compressed without reference to earlier data; see stream_compressor.go
 	delays   followerDelays
 	ctx      context.Context // ends with Close
 	cancel   context.CancelFunc
@@ -187,7 +187,7 @@ type Manager struct {
 	applying        sync.Mutex // serializes Apply and Configure
 	controllerEpoch int32      // from the newest command; this field and the next two are guarded by m.applying
 	settingsOf      func(topic string) TopicSettings
-	unready         map[*Partition]bool // the partitions that retryUnreadyPartitions must start; the value is from wasInSyncReplica
+	unready         map[*Partition]bool // the partitions that retryUnreadyPartitions must start; true if the log may have had records
 
 	unreachable   unreachableBrokers
 	confirmations confirmations

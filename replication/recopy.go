@@ -25,7 +25,7 @@ import (
 // The follower does the check in these situations:
 //
 //   - The fetched records have a gap in their offsets, for the first time in this leader epoch. A removed tombstone or marker always
-//     leaves a gap.
+//     leaves a gap. A later gap in the same epoch causes a new check only if the earlier check no longer covers it.
 //   - The follower begins to fill an empty log, or continues to fill it in a new leader epoch. The new log must inherit the bounds.
 //
 // After the check, the follower discards the fetched records and fetches them again. The leader may have compacted its log between the
@@ -63,8 +63,8 @@ func isEmpty(l *log.Log) bool { return l.LogEndOffset() == l.LocalStartOffset() 
 // copyState holds the offsets that decide whether a follower can continue its log from a leader, or must give up records.
 //
 // For example, the follower's log ends at offset 100, and the leader may have removed tombstones below offset 150. The follower may
-// never get the tombstones between 100 and 150. It can continue only if it has no record that they delete, that is, if cleanBelow is at
-// least 150. That is so if it has copied its records from a Barnabas log that was already compacted up to 150.
+// never get the tombstones between 100 and 150. It can continue only if it has no record that they delete. That is so if it has copied
+// its records from a Barnabas log that was already compacted up to 150. Its cleanBelow is then 150, although its own log ends at 100.
 type copyState struct {
 	start, end   int64 // local start offset and log end offset of the follower's log
 	cleanBelow   int64 // the follower has no record that a tombstone or an abort marker below this offset cancels
@@ -391,7 +391,7 @@ func (m *Manager) finishRecopies() {
 		}
 		switch {
 		case !stale.IsReplaced(), slices.ContainsFunc(m.opts.Logs.StaleLogsOf(l), func(s log.StaleLog) bool { return !s.IsReplaced() }):
-			// The copy has not caught up yet. The ISR that lists this replica may be out of date.
+			// The ISR lists this replica, but that may be out of date: the new log has not yet replaced all of its stale logs. Keep them.
 		case !stale.IsCoveredBy(l):
 			_ = m.opts.Logs.SaveStale(stale) // the error is logged, and the next call tries again
 		case !stale.IsDurableIn(l):

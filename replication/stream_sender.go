@@ -78,7 +78,7 @@ type StreamSender struct {
 // subscription is a follower's request for the records of one partition in one leader epoch. It goes through these states:
 //
 //  1. Early: this broker has not received the command for that epoch yet. The field partition is nil.
-//  2. Active: the [leader] state machine has accepted it. It stays active while it is the follower's current subscription there.
+//  2. Active: the [leader] state machine has accepted it. It stays active until the state machine replaces or ends it.
 //  3. Ended: nothing more is sent.
 //  4. Released: the follower has cancelled it, and the sender has forgotten it.
 type subscription struct {
@@ -115,7 +115,7 @@ type StreamRecords struct {
 type streamSenders struct {
 	subscriptions atomic.Int64 // the sum of the peaks of all streams
 	applied       atomic.Int64 // counts the calls of Manager.Apply that have ended
-	histories     atomic.Int64 // the number of histories in all compressors
+	histories     atomic.Int64 // the number of compression histories of all streams; see stream_compressor.go
 	count         atomic.Int64 // the length of open
 
 	mu     sync.Mutex // a leaf
@@ -301,8 +301,8 @@ func (s *StreamSender) NextFrame() *StreamFrame {
 	s.compressor.begin(s.sentAt, hasBacklog)
 	f := &s.frame
 	clear(f.Records)
-	// Drop a buffer that a large compressed section has made this large. Otherwise each stream could keep such a buffer, and no memory
-	// pool would account for it.
+	// Large compressed messages can make the frame's buffer grow beyond its usual size. Drop such a buffer. Otherwise each stream could
+	// keep one, and no memory pool would account for it.
 	if cap(f.Bytes) > 2*streamFrameBytes {
 		f.Bytes = nil
 	}

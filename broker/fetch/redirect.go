@@ -26,9 +26,9 @@ import (
 // back. If we redirected it again each time, it would never get a record. So each connection remembers its last redirection for each
 // partition. If the consumer comes back, a leader serves it, and a follower returns an error.
 //
-// Invariant: a connection is never redirected twice in a row for a partition. There are two exceptions. The consumer's offset may have
-// grown in between, which shows that it has read records. Or the second redirection may go to a follower with a higher broker epoch, for
-// example because the follower has restarted.
+// Invariant: a connection never gets two responses in a row for a partition that are only a redirection, without records or an error.
+// There are two exceptions. The consumer's offset may have grown in between, which shows that it has read records. Or the second
+// redirection may go to a follower with a higher broker epoch, for example because the follower has restarted.
 
 const (
 	// redirectPause is the minimum time before a consumer is redirected again, if it has come back without reading from the follower.
@@ -295,7 +295,9 @@ func (f *fetch) noteRedirections() {
 	for i := range f.results {
 		res, p := &f.results[i], &f.partitions[i]
 		switch {
-		case res.hasComeBack && res.out.PreferredReadReplica >= 0: // this follower has sent an error this time, so next time it may redirect without one
+		case res.hasComeBack && res.out.PreferredReadReplica >= 0:
+			// Only redirectToLeader gives this result: the client has ignored our last redirection, so it now gets an error too. Forget
+			// that redirection, so that the next response can be a plain redirection again.
 			f.redirections().forget(p.redirectKey().slot())
 		case res.out.PreferredReadReplica >= 0:
 			f.redirections().noteSent(p.redirectKey(), p.fetchOffset, res.followerEpoch, now)

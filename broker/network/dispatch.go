@@ -199,8 +199,8 @@ func (r *Request) CheckRepeated(bytes int) error {
 const elementMemory = 256
 
 // maxWork limits the estimate of workMemory for a request of up to 1 MiB. For larger requests the limit grows in proportion to their size.
-// The limit stops requests that consist of very many, almost empty elements. An element is large enough if it holds a name of three
-// characters, or a partition number.
+// The limit stops requests that consist of very many, almost empty elements. A request stays below the limit if each of its elements
+// holds at least a name of three characters, or a partition number.
 const maxWork = 64 << 20
 
 // MaxUnreservedBytes is how much memory a request may use without reserving it from the pool. The total of this unreserved memory is still bounded,

@@ -36,7 +36,8 @@ func SwitchToOwner(dir string) error {
 		return err
 	}
 	for _, path := range append(pathAndAncestors(path), pathAndAncestors(target)...) {
-		info, err := os.Lstat(path) // for a link, use the owner of the link, not of its target
+		// For a symbolic link, the owner of the link counts. Only if that is root does the owner of its target count.
+		info, err := os.Lstat(path)
 		if err == nil && info.Mode()&fs.ModeSymlink != 0 && uidOf(info) == 0 {
 			info, err = os.Stat(path)
 		}
