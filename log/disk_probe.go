@@ -19,7 +19,7 @@ const (
 	// probeName is the file that the probe of a data directory writes. Its content means nothing, and a clean shutdown removes
 	// it.
 	probeName = ".barnabas-probe"
-	// probeInterval is about how long a probe waits after the end of the previous one.
+	// probeInterval is about the time from the start of one probe to the start of the next, unless the probe itself takes longer.
 	probeInterval = time.Second
 
 	// If a disk hangs, an append blocks in a system call or on the log's mutex, and neither wait can be interrupted. These two limits keep
@@ -117,15 +117,20 @@ func (d *dataDir) runProbe(ctx context.Context) {
 			d.probeSpace(file)
 		}
 	}
+	next := time.NewTimer(pace.Coarse(probeInterval))
+	defer next.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pace.Coarse(probeInterval)):
+		case <-next.C:
 		}
 		if d.err() != nil {
 			return
 		}
+		// The interval runs while the probe does. If it began only afterwards, a slow disk would be probed less often, and its probes would
+		// take too small a share of the time for the controller to notice; see DiskProgress.Delay.
+		next.Reset(pace.Coarse(probeInterval))
 		d.probe.time(d.manager.opts.Overdue, write)
 	}
 }

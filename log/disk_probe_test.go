@@ -61,6 +61,35 @@ func TestFullDiskRecoversWithoutAnAppend(t *testing.T) {
 	})
 }
 
+// The controller demotes a broker from a share of 40%. The pauses between the probes must not dilute the share of a slow disk.
+func TestProbeReportsTheShareOfASlowDisk(t *testing.T) {
+	const cycle, frozen = 1100 * time.Millisecond, time.Second
+	for name, delayAt := range map[string]func(sinceStart time.Duration) time.Duration{
+		"each write takes 600 ms":       func(time.Duration) time.Duration { return 600 * time.Millisecond },
+		"frozen for 1 s in every 1.1 s": func(sinceStart time.Duration) time.Duration { return max(0, frozen-sinceStart%cycle) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
+					if op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, probeName) {
+						time.Sleep(delayAt(time.Since(began)))
+					}
+					return nil
+				})
+				m := testManager(t, "", func(o *ManagerOptions) {
+					o.Dirs, o.FS, o.NoBackground = []string{"/a"}, fsys, false
+					o.Overdue, o.DelayWindow = 5*time.Second, 22*time.Second
+				})
+				time.Sleep(time.Minute)
+				if got := m.DiskProgress(); got.Delay < 40 || got.SlowDir != "/a" {
+					t.Errorf("the probes report %+v", got)
+				}
+			})
+		})
+	}
+}
+
 func TestAppendsDoNotPileUpBehindAHangingDisk(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
