@@ -72,6 +72,8 @@ type Partition struct {
 	// epochStart is the log end offset at which the current leadership began; see IsCaughtUp. It is stored before the new role,
 	// so a reader that sees the new role never sees the value of an earlier leadership.
 	epochStart atomic.Int64
+	// firstEpoch is the leader epoch in which the current leadership began; see LeadsSince. It is stored before the new role too.
+	firstEpoch atomic.Int32
 
 	lastOutcome    atomic.Pointer[claimOutcome]              // the result of the latest finished [Confirmation] of leadership; may be nil
 	reportedLeader atomic.Pointer[protocol.LeaderIDAndEpoch] // the newest leader that a witness has reported, see [Confirmation]; may be nil
@@ -177,6 +179,22 @@ func (p *Partition) Leader(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 	}
 	l, err := p.Log()
 	return l, role, err
+}
+
+// LeadsSince reports whether this broker has led the partition without an interruption since the given leader epoch. That can still be so
+// in a later epoch, because the controller also begins a new epoch with the same leader, for example when a follower has failed.
+func (p *Partition) LeadsSince(leaderEpoch int32) bool {
+	role := p.role.Load()
+	return role.Leader == p.brokerID && p.firstEpoch.Load() <= leaderEpoch && leaderEpoch <= role.LeaderEpoch
+}
+
+// LeaderSince is like [Partition.Leader], but also accepts an earlier leader epoch of the current leadership; see [Partition.LeadsSince].
+func (p *Partition) LeaderSince(leaderEpoch int32) (*log.Log, error) {
+	l, _, err := p.Leader(-1)
+	if !p.LeadsSince(leaderEpoch) {
+		l, _, err = p.Leader(leaderEpoch)
+	}
+	return l, err
 }
 
 // Replica is like Leader, but also succeeds on a follower. Consumers may fetch from followers (KIP-392).

@@ -96,6 +96,9 @@ func (p *Partition) beginEpoch(role *Role) error {
 	if l := p.log.Load(); l != nil && leads {
 		p.epochStart.Store(l.LogEndOffset())
 	}
+	if !continues {
+		p.firstEpoch.Store(role.LeaderEpoch)
+	}
 	p.role.Store(role)
 	p.leader = nil
 	p.isSettled.Store(false)
@@ -111,7 +114,10 @@ func (p *Partition) beginEpoch(role *Role) error {
 		// beginLogEpoch empties a tiered log that does not match its remote segments, and restarts the log where those segments end.
 		// The local start offset then moves. The waiting writers must get an error, because their offsets no longer identify their
 		// records.
-		continues = continues && l.LocalStartOffset() == logStart
+		if l.LocalStartOffset() != logStart {
+			continues = false
+			p.firstEpoch.Store(role.LeaderEpoch)
+		}
 		if err == nil && writesMarkers {
 			err = writeDeletionMarkers(l, p.Partition, role, p.manager.opts.Now())
 			if err != nil {

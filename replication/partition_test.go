@@ -225,6 +225,22 @@ func TestWaitingWriterFailsWhenLeadershipEnds(t *testing.T) {
 	}
 }
 
+func TestLeadershipEndsWhereAnotherBrokerMayHaveLed(t *testing.T) {
+	m := testManager(t, 1)
+	for _, step := range []struct {
+		leader, epoch int32
+		since         []int32 // the epochs since which broker 1 then leads
+	}{{1, 0, []int32{0}}, {1, 1, []int32{0, 1}}, {1, 3, []int32{3}}, {2, 4, nil}, {1, 5, []int32{5}}} {
+		p := mustApply(t, m, command(step.leader, 1, step.epoch, step.epoch, 1, 2))
+		for epoch := range int32(7) {
+			want := slices.Contains(step.since, epoch)
+			if _, err := p.LeaderSince(epoch); p.LeadsSince(epoch) != want || (err == nil) != want {
+				t.Errorf("in epoch %d, asked for epoch %d: LeadsSince is %t, and LeaderSince returns %v", step.epoch, epoch, !want, err)
+			}
+		}
+	}
+}
+
 func TestManagerRejectsOldCommands(t *testing.T) {
 	m := testManager(t, 1)
 	first := command(1, 1, 5, 5, 1)

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -121,6 +122,30 @@ func (w *shareWorker) acknowledge(jobs []job, kind int8) protocol.ErrorCode {
 	}
 	req.Topics = []kmsg.ShareAcknowledgeRequestTopic{{TopicID: w.topicID, Partitions: partitions}}
 	return protocol.ErrorCode(w.Call(req).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0].ErrorCode)
+}
+
+// The controller begins a new leader epoch with the same leader when a replica is removed, or when a follower that serves consumers fails.
+func TestLocksOutlastANewEpochOfTheSameLeader(t *testing.T) {
+	w := startShareWorker(t, 1)
+	w.fill(2, 1)
+	held, _ := w.fetch(w.request(1))
+
+	fixture.RegisterFollower(t, w.broker, protocol.UUID{2})
+	for _, replicas := range [][]int32{{1, 2}, {1}} {
+		r := metadata.Reassignment{TopicPartition: protocol.TopicPartition{Topic: "jobs"}, Replicas: replicas}
+		result, err := inspect.Store(w.broker).AlterPartitionReassignments(t.Context(), metadata.AlterReassignments{Reassignments: []metadata.Reassignment{r}})
+		if err != nil || result[0].Err != nil {
+			t.Fatal(err, result)
+		}
+	}
+	testkit.Eventually(t, "the new leader epoch", func() bool { return inspect.Broker(w.broker).Replicas.Get("jobs", 0).LeadsIn(1) })
+
+	if next, _ := w.fetch(w.request(1)); len(next) != 1 || next[0].offset != 1 {
+		t.Errorf("while the worker holds %v, it gets %v", held, next)
+	}
+	if code := w.acknowledge(held, fixture.AcceptJob); code != protocol.None {
+		t.Errorf("the acknowledgement of %v gets %v", held, code)
+	}
 }
 
 // The worker gives back all records of a response that has the bad one, also those of other partitions.

@@ -107,7 +107,7 @@ func (w *deadLetterWriter) readLog() ([]byte, error) {
 	ctx, cancel := context.WithTimeout(w.p.h.Ctx, deadLetterTimeout)
 	defer cancel()
 	for {
-		l, _, err := w.p.hosted.Leader(w.p.leaderEpoch)
+		l, err := w.p.hosted.LeaderSince(w.p.leaderEpoch)
 		if err != nil {
 			return nil, protocol.ErrNotLeaderOrFollower
 		}

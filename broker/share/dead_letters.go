@@ -148,7 +148,7 @@ func (p *sharedPartition) runArchiving() {
 
 // pendingOrStopArchiving returns the dead letters that this copy of the state has to write. If there are none, it clears isArchiving.
 func (p *sharedPartition) pendingOrStopArchiving(limits locks.Limits) (pending []locks.DeadLetters) {
-	_, _, err := p.hosted.Leader(p.leaderEpoch)
+	_, err := p.hosted.LeaderSince(p.leaderEpoch)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.err == nil {
@@ -162,10 +162,10 @@ func (p *sharedPartition) pendingOrStopArchiving(limits locks.Limits) (pending [
 	return pending
 }
 
-// resumeInNewEpoch loads the state again if this broker leads in a later epoch, so that dead letters do not wait for the next fetch.
+// resumeInNewEpoch loads the state again if this broker has begun a new leadership, so that dead letters do not wait for the next fetch.
 func (p *sharedPartition) resumeInNewEpoch() {
-	_, role, err := p.hosted.Leader(-1)
-	if cmp.Or(err, p.h.Ctx.Err()) != nil || role.LeaderEpoch == p.leaderEpoch {
+	_, _, err := p.hosted.Leader(-1)
+	if cmp.Or(err, p.h.Ctx.Err()) != nil || p.hosted.LeadsSince(p.leaderEpoch) {
 		return
 	}
 	next, err := p.h.shared.get(p.key)

@@ -50,7 +50,7 @@ type sharedPartition struct {
 	h           *Handlers
 	key         sharestate.Key
 	hosted      *replication.Partition
-	leaderEpoch int32
+	leaderEpoch int32 // in which the state was loaded; it stays valid while [replication.Partition.LeadsSince] is true for it
 
 	ready      chan struct{} // closed once core or err is set
 	slowAt     time.Time     // fetches wait for the load until this time; a later load wakes them
@@ -98,7 +98,9 @@ func (s *sharedPartitions) get(key sharestate.Key) (*sharedPartition, error) {
 	}
 	s.mu.Lock()
 	p := s.partitions[key]
-	isNew := p == nil || p.leaderEpoch != role.LeaderEpoch || p.hosted != hosted || p.unusableError() != nil
+	// Loading the state again drops the locks of all members, so their records are delivered a second time. That is necessary only if
+	// another broker may have led in between, and not at each new leader epoch.
+	isNew := p == nil || p.hosted != hosted || !hosted.LeadsSince(p.leaderEpoch) || p.unusableError() != nil
 	if isNew {
 		slowAt := time.Now().Add(loadWait)
 		if p != nil && p.hasLoadTimedOut() {
@@ -150,7 +152,7 @@ func (p *sharedPartition) load() {
 			loaded(state, err)
 			return
 		}
-		l, _, err := p.hosted.Leader(p.leaderEpoch) // the group has no offset yet
+		l, err := p.hosted.LeaderSince(p.leaderEpoch) // the group has no offset yet
 		if err != nil {
 			loaded(state, err)
 			return
@@ -366,7 +368,7 @@ func (p *sharedPartition) addAvailableBytes(sum, maxBytes int64, settings *confi
 	isUsable := p.err == nil && !p.resets
 	from, ok := p.core.Next(shareLimits(settings))
 	p.mu.Unlock()
-	l, _, err := p.hosted.Leader(p.leaderEpoch)
+	l, err := p.hosted.LeaderSince(p.leaderEpoch)
 	switch {
 	case !isUsable || err != nil:
 		return log.EnoughBytes
@@ -409,7 +411,7 @@ func (p *sharedPartition) acquire(r *network.Request, a locks.Acquisition, maxBy
 		if !ok || mustWait {
 			return acquiredRecords{isNearLimit: mustWait}, nil
 		}
-		l, _, err := p.hosted.Leader(p.leaderEpoch)
+		l, err := p.hosted.LeaderSince(p.leaderEpoch)
 		if err != nil {
 			return acquiredRecords{}, err
 		}

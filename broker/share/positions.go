@@ -65,7 +65,7 @@ func (h *Handlers) Observe(groupID string, topic protocol.UUID, partition, leade
 	h.shared.mu.Lock()
 	p := h.shared.partitions[sharestate.Key{Group: groupID, Topic: topic, Partition: partition}]
 	h.shared.mu.Unlock()
-	if p == nil || p.leaderEpoch != leaderEpoch {
+	if p == nil || p.leaderEpoch > leaderEpoch || !p.hosted.LeadsSince(p.leaderEpoch) {
 		return b, false
 	}
 	settings := h.GroupSettings(groupID)

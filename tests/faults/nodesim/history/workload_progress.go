@@ -35,8 +35,9 @@ func runProgress(w *world) {
 	for partition := range w.Partitions {
 		go t.newSteadyWriter(partition, s.minISR()).run()
 	}
-	go s.runSteadyClientOf(metadata.OffsetsTopic, 0, commitAndFetchOffset)
-	go s.runSteadyClientOf(metadata.TransactionStateTopic, 1, initProducer)
+	go s.runSteadyClientOf(metadata.OffsetsTopic, 0, commitAndFetchOffset, nil)
+	producer := &steadyProducer{site: s}
+	go s.runSteadyClientOf(metadata.TransactionStateTopic, 1, producer.start, producer.needsNewID)
 	for w.hasFaults() {
 		for _, m := range s.brokers {
 			if time.Now().Before(m.hangsUntil) {
@@ -57,13 +58,15 @@ type steadyClient struct {
 	partition int32
 	minISR    int
 	round     func(*probe) error
+	// needsController reports whether the next round cannot succeed without the controller. It may be nil.
+	needsController func() bool
 
 	worked  time.Time // when the last round has succeeded; zero before the first
 	problem error     // of the last round
 }
 
 // runSteadyClientOf runs the client of the coordinator that keeps its state in a topic. kind is its type in FindCoordinator.
-func (s *site) runSteadyClientOf(topic string, kind int8, round func(*probe) error) {
+func (s *site) runSteadyClientOf(topic string, kind int8, round func(*probe) error, needsController func() bool) {
 	p := s.brokers[0].newProbe()
 	defer p.process.kill()
 	for s.image().Topic(topic) == nil && s.world.hasFaults() {
@@ -71,7 +74,8 @@ func (s *site) runSteadyClientOf(topic string, kind int8, round func(*probe) err
 		think()
 	}
 	const partitions = 2 // see commonSettings
-	c := &steadyClient{site: s, topic: topic, partition: coordinator.PartitionOf(steadyName, partitions), minISR: s.minISR(), round: round}
+	c := &steadyClient{site: s, topic: topic, partition: coordinator.PartitionOf(steadyName, partitions), minISR: s.minISR(), round: round,
+		needsController: needsController}
 	c.run()
 }
 
@@ -117,7 +121,7 @@ func (c *steadyClient) watch() {
 		if last == nil || state.PartitionEpoch != last.PartitionEpoch {
 			last, changed, unhealthy = state, time.Now(), time.Now()
 		}
-		if c.worked.IsZero() || !c.isHealthy(state, changed) {
+		if c.worked.IsZero() || !c.isHealthy(state, changed) || (c.needsController != nil && c.needsController()) {
 			unhealthy = time.Now()
 		}
 		if min(time.Since(unhealthy), time.Since(c.worked)) > maxPause {
@@ -244,9 +248,22 @@ func commitAndFetchOffset(p *probe) error {
 	return err
 }
 
-func initProducer(p *probe) error {
+// steadyProducer is a transactional producer that starts again in each round.
+type steadyProducer struct {
+	site *site
+	id   int64 // the producer id of the last round that has succeeded
+}
+
+// needsNewID reports whether the cluster's first mirror has been created since the producer got its id. Copied batches may have that
+// id, so the next start gets another one, from a block that only the controller can give out.
+func (s *steadyProducer) needsNewID() bool { return s.id < s.site.image().LowestProducerID() }
+
+func (s *steadyProducer) start(p *probe) error {
 	req := &kmsg.InitProducerIDRequest{Version: 1, TransactionalID: new(steadyName), TransactionTimeoutMillis: 10_000}
-	_, err := ask(p, req, func(r *kmsg.InitProducerIDResponse) int16 { return r.ErrorCode })
+	resp, err := ask(p, req, func(r *kmsg.InitProducerIDResponse) int16 { return r.ErrorCode })
+	if err == nil {
+		s.id = resp.ProducerID
+	}
 	return err
 }
 

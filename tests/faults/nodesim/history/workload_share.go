@@ -23,6 +23,7 @@ type job struct {
 	mayBeOver  bool      // a worker has accepted or rejected it, or has had one of its last deliveries
 	finished   time.Time // when the broker confirmed an acceptance or a rejection
 	finishedIn int32     // the delivery count at that time
+	lastEpoch  int32     // the leader epoch of its partition at that time
 	isRejected bool      // the confirmation was of a rejection
 	hasLetter  bool
 }
@@ -75,8 +76,10 @@ func (q *queue) work(p *process) {
 	for {
 		records := p.poll(c)
 		var verdicts []kgo.AckStatus
+		var epochs []int32
 		for _, r := range records {
 			verdicts = append(verdicts, q.run(p, r, r.DeliveryCount()))
+			epochs = append(epochs, q.leaderEpochOf(r))
 		}
 		clear(results)
 		for i, r := range records {
@@ -87,7 +90,7 @@ func (q *queue) work(p *process) {
 			err, isKnown := results[r.Partition]
 			q.world.note("%s: %v, delivery %d, verdict %v: %v", p.name, positionOf(r), r.DeliveryCount(), verdicts[i], err)
 			if isKnown && err == nil && verdicts[i] != kgo.AckRelease {
-				q.confirm(r, r.DeliveryCount(), verdicts[i])
+				q.confirm(r, r.DeliveryCount(), epochs[i], verdicts[i])
 			}
 		}
 	}
@@ -161,12 +164,12 @@ func (q *queue) takeJobs(member string, partition int32) (acknowledge func()) {
 			if r.Offset < acquired.FirstOffset || r.Offset > acquired.LastOffset {
 				continue
 			}
-			delivery := int32(acquired.DeliveryCount)
+			delivery, epoch := int32(acquired.DeliveryCount), q.leaderEpochOf(r)
 			verdict := q.run(p.process, r, delivery)
 			asked.AcknowledgementBatches = append(asked.AcknowledgementBatches, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
 				FirstOffset: r.Offset, LastOffset: r.Offset, AcknowledgeTypes: []int8{int8(verdict)}})
 			if verdict != kgo.AckRelease {
-				confirmations = append(confirmations, func() { q.confirm(r, delivery, verdict) })
+				confirmations = append(confirmations, func() { q.confirm(r, delivery, epoch, verdict) })
 			}
 		}
 	}
@@ -217,17 +220,26 @@ func (q *queue) run(p *process, r *kgo.Record, delivery int32) kgo.AckStatus {
 	return verdict
 }
 
+// leaderEpochOf returns the present leader epoch of a record's partition.
+func (q *queue) leaderEpochOf(r *kgo.Record) int32 {
+	return q.site.image().Topic(q.name).Partitions[r.Partition].LeaderEpoch
+}
+
 // confirm checks that no job ends twice. A delivery alone proves nothing, because its response can have been under way for long.
-func (q *queue) confirm(r *kgo.Record, delivery int32, verdict kgo.AckStatus) {
+// leaderEpoch is the epoch in which the worker has received the job.
+func (q *queue) confirm(r *kgo.Record, delivery, leaderEpoch int32, verdict kgo.AckStatus) {
 	j := q.jobOf(q.writeOf(r))
-	if delivery < j.finishedIn {
-		return // its lock had ended; the broker ignores an acknowledgement below the start offset
+	// The lock of this delivery has ended, by its timeout or with a leadership, and another worker has finished the job since. The broker
+	// ignores an acknowledgement below the start offset, and reports no error, as Apache Kafka does.
+	if delivery < j.finishedIn || leaderEpoch < j.lastEpoch {
+		return
 	}
 	if !j.finished.IsZero() {
 		q.world.fail("the job %v was finished after %v, and is finished again", positionOf(r), j.finished.Sub(q.world.began))
 	}
 	q.world.count("finished jobs")
 	j.finished, j.finishedIn, j.isRejected = time.Now(), delivery, verdict == kgo.AckReject
+	j.lastEpoch = q.leaderEpochOf(r)
 }
 
 func (q *queue) readLetters(p *process) {
