@@ -270,14 +270,17 @@ func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked 
 	if err != nil {
 		return -1, -1, err
 	}
-	// The end of an earlier epoch is final. But a result for the present or a later epoch could be outdated if this broker has been
-	// replaced as leader, so a consumer gets it only after a confirmation.
-	if asked.LeaderEpoch >= role.LeaderEpoch && !r.ByFollower {
+	highWatermark := l.HighWatermark()
+	epoch, end := role.LeaderEpoch, l.LogEndOffset()
+	if asked.LeaderEpoch != role.LeaderEpoch {
+		epoch, end = l.EndOffsetForEpoch(asked.LeaderEpoch)
+	}
+	// The end of an epoch is final once a record of a later epoch has been committed after it. Until then, this broker may have been
+	// replaced by a leader that has more records of that epoch. A consumer that has read those records would take our result for a
+	// truncation, and read them again. So a consumer gets such a result only after a confirmation.
+	isFinal := asked.LeaderEpoch < role.LeaderEpoch && end < highWatermark
+	if !isFinal && !r.ByFollower {
 		ends.add(partition, role.LeaderEpoch)
 	}
-	if asked.LeaderEpoch == role.LeaderEpoch {
-		return role.LeaderEpoch, l.LogEndOffset(), nil
-	}
-	epoch, end := l.EndOffsetForEpoch(asked.LeaderEpoch)
 	return epoch, end, nil
 }

@@ -247,3 +247,29 @@ func TestOldOffsetFetchRepeatsThatTheCoordinatorHasMoved(t *testing.T) {
 		}
 	})
 }
+
+// A leader that has committed nothing may be replaced by a replica that has more records of the earlier epoch.
+func TestEndOfAnEarlierEpochNeedsAProofUntilALaterRecordIsCommitted(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		topic := c.createTopic("orders", [][]int32{{1, 2, 3}})
+		c.writeOne(1, topic.Name)
+		c.reassign(topic.Name, 2, 3)
+		c.setDistance(10 * time.Millisecond)
+		asksWitness := func() bool {
+			resp, code, took := c.dial(2).try(&kmsg.OffsetForLeaderEpochRequest{Version: 3, ReplicaID: -1,
+				Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: topic.Name,
+					Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: 0}}}}})
+			if end := resp.(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].EndOffset; code != protocol.None || end != 1 {
+				c.t.Errorf("epoch 0 ends at %d, with the error %v", end, code)
+			}
+			return took >= c.roundTrip
+		}
+		if !asksWitness() {
+			c.t.Error("the new leader has committed nothing, and responds without a proof")
+		}
+		c.writeOne(2, topic.Name)
+		if asksWitness() {
+			c.t.Error("the new leader has committed a record, and still waits for a proof")
+		}
+	})
+}
