@@ -261,14 +261,17 @@ func TestSinkIsNotStuck(t *testing.T) {
 	n := startWithOrders(t, 0)
 	sink := n.readOneOrder("archiver")
 	sink.PollFetches(t.Context())
-	for range 5 {
+	for end := 3; end <= 7; end++ {
 		n.wantNoGroupNotice()
 		n.command(0, "produce orders x")
 		sink.PollFetches(t.Context())
+		// The client sends its next fetch in the background, and the minutes below pass in no time.
+		n.await("the next fetch", func() bool {
+			return strings.Contains(n.command(0, "group describe archiver"), fmt.Sprint("fetched up to ", end))
+		})
 		n.pass(250 * time.Second)
 	}
 	n.wantNoGroupNotice()
-	n.command(0, "group describe archiver", "fetched up to 7")
 	n.command(0, "group describe archiver", "User:ANONYMOUS  orders")
 }
 
