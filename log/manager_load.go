@@ -85,6 +85,9 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 		})
 	}
 	_ = loading.Wait() // no batch returns an error
+	// A drop cannot see the logs that other goroutines are still loading, although their producers are counted already. So the last of them
+	// may have skipped their own drop. A new loadedHistory skips nothing.
+	new(loadedHistory).dropExpired(m)
 	var wg sync.WaitGroup
 	for _, r := range loads {
 		r.findMissingLogs()
