@@ -32,6 +32,7 @@ type job struct {
 type queue struct {
 	*topic
 	jobs           map[*write]*job
+	isInitialized  bool // a member has got a job, so the group coordinator has committed that the state exists
 	hasDeadLetters bool
 }
 
@@ -77,6 +78,7 @@ func (q *queue) work(p *process) {
 		records := p.poll(c)
 		var verdicts []kgo.AckStatus
 		var epochs []int32
+		q.isInitialized = q.isInitialized || len(records) > 0
 		for _, r := range records {
 			verdicts = append(verdicts, q.run(p, r, r.DeliveryCount()))
 			epochs = append(epochs, q.leaderEpochOf(r))
@@ -116,7 +118,13 @@ func (q *queue) hoard() {
 
 // workInPairs is a series of two workers that take jobs of one partition, and acknowledge them at the same moment. Members seldom
 // share a partition, so the leader would hardly ever write a second result while the first is under way.
+//
+// These workers are no members, so they begin only after a member has got a job. Until then, a new group coordinator may initialize the
+// group's state again, which would forget the jobs that they have finished.
 func (q *queue) workInPairs() {
+	for !q.isInitialized && q.world.hasFaults() {
+		think()
+	}
 	for n := 0; q.world.hasFaults(); n += 2 {
 		partition := rand.N(q.world.Partitions)
 		var acknowledgements []func()
