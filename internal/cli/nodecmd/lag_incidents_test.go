@@ -264,11 +264,13 @@ func TestSinkIsNotStuck(t *testing.T) {
 	for end := 3; end <= 7; end++ {
 		n.wantNoGroupNotice()
 		n.command(0, "produce orders x")
-		sink.PollFetches(t.Context())
-		// The client sends its next fetch in the background, and the minutes below pass in no time.
-		n.await("the next fetch", func() bool {
+		n.await("the fetch", func() bool {
 			return strings.Contains(n.command(0, "group describe archiver"), fmt.Sprint("fetched up to ", end))
 		})
+		// The poll sends the next fetch. The broker notices progress by the millisecond in which a fetch has arrived, and the minutes below
+		// take no real time. Two fetches in the same millisecond would thus look like one.
+		time.Sleep(2 * time.Millisecond)
+		sink.PollFetches(t.Context())
 		n.pass(250 * time.Second)
 	}
 	n.wantNoGroupNotice()
