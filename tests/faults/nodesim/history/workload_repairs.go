@@ -43,6 +43,7 @@ var advisedFlags = []struct{ advice, flag string }{
 	{"needs --save-to", "--save-to lost"},
 	{"add --save-in-clear", "--save-in-clear"},
 	{"--no-acls", "--no-acls"},
+	{"To append them, run the command again", "--partitioner murmur2_random"},
 }
 
 // follow runs a command until it succeeds without new advice, or prints one of the final texts. It then does so a second time, and
