@@ -13,7 +13,8 @@ const durableKey = "barnabas.durable"
 // schemas. That state must be as durable as the records. For example, if a power cut kept the records of a transaction and lost its entry
 // in __transaction_state, no coordinator would ever end the transaction.
 //
-// So if barnabas.durable is not set on a state topic, the topic gets the highest value that is set on any topic. That value applies to
+// The broker's barnabas.durable may be "off" or "auto" while single topics have a higher value. So if the key is not set on a state
+// topic, the topic gets the broker's value or the highest value that is set on any topic, whichever is higher. That value applies to
 // every write to the state topic, even if the write concerns no durable topic. We cannot sync only the writes that do concern one,
 // because followers would have to do the same. They do not decode the records that they copy, so they cannot tell the writes apart.
 var stateTopics = []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic, metadata.SchemasTopic}

@@ -136,7 +136,7 @@ func TestMarkerIsAsDurableAsTheTransactionLog(t *testing.T) {
 }
 
 func TestInternalTopicsAreAsDurableAsTheMostDurableTopic(t *testing.T) {
-	b := brokertest.Start(t)
+	b := brokertest.Start(t, "barnabas.durable=off")
 	internal := []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic, metadata.SchemasTopic}
 	for _, name := range append(internal, "clicks", "orders") {
 		b.CreateTopics(brokertest.Topic{Name: name, Partitions: 1})
@@ -162,7 +162,7 @@ func TestInternalTopicsAreAsDurableAsTheMostDurableTopic(t *testing.T) {
 			}
 		}
 	}
-	expect("by default", log.DurableOff, internal...)
+	expect("no topic is durable", log.DurableOff, internal...)
 	set("orders", "auto")
 	expect("a topic has auto", log.DurableAuto, internal...)
 	b.CreateTopics(durableTopic)

@@ -73,7 +73,7 @@ type nodeHandle = inspect.Handle
 // "key=value"; one that does not exist fails the test. "as=2.8" gives the broker the APIs and versions of that release.
 // "brokers=3" starts a cluster as [StartCluster] does, and returns its first broker.
 //
-// The broker does not wait for the disk: its data survives a restart, but not a power cut.
+// The broker does not wait for the disk (barnabas.durable=off): its data survives a restart, but not a power cut.
 func Start(t testing.TB, options ...string) *Broker {
 	t.Helper()
 	return start(t, 0, options)[0]
@@ -128,6 +128,7 @@ func withDefaults(dir string, options []string) []string {
 		"group.share.assignment.interval.ms=0",
 		"group.streams.assignment.interval.ms=0",
 		"barnabas.admin.listener=",
+		"barnabas.durable=off",
 		"barnabas.undelete.window.ms=0",
 	}, options...)
 }

@@ -192,3 +192,11 @@ func TestClusterServesAfterARestartOfEach(t *testing.T) {
 		}
 	}
 }
+
+func TestBrokerDoesNotSyncUnlessAnOptionSaysSo(t *testing.T) {
+	for want, options := range map[string][]string{"off": nil, "on": {"barnabas.durable=on"}} {
+		if got, _ := inspect.Broker(brokertest.Start(t, options...)).Config().Value("barnabas.durable"); got != want {
+			t.Errorf("with the options %q, barnabas.durable is %s", options, got)
+		}
+	}
+}

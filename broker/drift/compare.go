@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Difference is a setting in which one broker differs from the cluster.
@@ -68,8 +69,19 @@ func (d Difference) String() string {
 	return fmt.Sprintf("%s, but %s on brokers %v", d.Value.Written, d.Usual.Written, d.Others)
 }
 
+// isOfVersions reports whether d exists only because the brokers run versions of Barnabas that have different defaults.
+func (d Difference) isOfVersions() bool {
+	return d.Key == keyDurable && d.Value.Source == kmsg.ConfigSourceDefaultConfig && d.Usual.Source == kmsg.ConfigSourceDefaultConfig
+}
+
 // Advice says how to end the differences of one broker.
 func Advice(differences []Difference) string {
+	// Early in an upgrade, the value of the cluster is the default of the earlier version. We must not advise to set that value, because
+	// it would then outlast the upgrade.
+	differences = slices.DeleteFunc(slices.Clone(differences), Difference.isOfVersions)
+	if len(differences) == 0 {
+		return "finish the upgrade: the brokers run versions that have different defaults"
+	}
 	advice := "give all brokers the same values in server.properties, and restart those that you change"
 	var values []string
 	for _, d := range differences {

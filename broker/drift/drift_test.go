@@ -71,6 +71,26 @@ func TestDifferencesAreThoseOfEffect(t *testing.T) {
 	}
 }
 
+// During an upgrade, the brokers of the earlier version have another default. If the advice were to set their value for the cluster, an
+// operator who followed it would turn the syncs off for good.
+func TestAdviceDoesNotPinTheDefaultOfAnEarlierVersion(t *testing.T) {
+	for _, tt := range []struct {
+		source    kmsg.ConfigSource
+		own, want string
+	}{
+		{kmsg.ConfigSourceDefaultConfig, "", "finish the upgrade"},
+		{kmsg.ConfigSourceDefaultConfig, "log.retention.bytes=5", "`barnabas config set cluster log.retention.bytes=-1`"},
+		{kmsg.ConfigSourceStaticBrokerConfig, "", "`barnabas config set cluster barnabas.durable=off`"},
+	} {
+		earlier := Of(configOf(t, ""))
+		earlier[keyDurable] = Value{Text: "off", Written: keyDurable + "=off", Source: tt.source}
+		differences := Compare(map[int32]Settings{1: earlier, 2: earlier, 3: Of(configOf(t, tt.own))}, noReplicas)
+		if got := Advice(differences); !strings.Contains(got, tt.want) {
+			t.Errorf("%s:\n got %s\nwant %s", describeAll(differences), got, tt.want)
+		}
+	}
+}
+
 func TestNewBrokersDifferEvenIfTheyAreMore(t *testing.T) {
 	old, added := Of(configOf(t, "log.retention.hours=720")), Of(configOf(t, ""))
 	got := Compare(map[int32]Settings{1: added, 2: added, 3: old}, func() map[int32]int { return map[int32]int{1: 1, 3: 50} })

@@ -26,6 +26,7 @@ const (
 	keyCompactionLag = "log.cleaner.min.compaction.lag.ms"
 	keyOffsets       = "offsets.retention.minutes"
 	keyAuthorizer    = "authorizer.class.name"
+	keyDurable       = "barnabas.durable"
 	// keyMachine is not compared. It travels with the hidden settings, which give its default too.
 	keyMachine  = "barnabas.machine"
 	keyRegistry = "barnabas.http.listeners"
@@ -36,7 +37,7 @@ var brokerKeys = []string{
 	// What is kept.
 	keyBytes, keyPolicy, keyTombstones, keyCompactionLag, keyOffsets, "log.message.timestamp.type",
 	"transactional.id.expiration.ms", "producer.id.expiration.ms", "delete.topic.enable",
-	"min.insync.replicas", "unclean.leader.election.enable", "barnabas.durable", config.RemoteURLKey,
+	"min.insync.replicas", "unclean.leader.election.enable", keyDurable, config.RemoteURLKey,
 	// Who gets in, and what is recorded of it.
 	"security.profile", "barnabas.acl.dry.run", "barnabas.acl.principal.groups", "barnabas.schemas.subject.topics", config.PasswordMinLengthKey,
 	"barnabas.audit.topic", "barnabas.audit.fail.closed", "barnabas.delegation.token.hide.hmac", config.NodePrincipalsKey,

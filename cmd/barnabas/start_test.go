@@ -75,7 +75,7 @@ func TestStartEndsWithWhereEverythingIs(t *testing.T) {
 	_, log, _ := startProgram(t, "metrics are at", "sh", "-c", `exec "$PROGRAM" start --override listeners=PLAINTEXT://127.0.0.1:0 "$@"`, "sh")
 	lines := strings.Split(strings.TrimSpace(log), "\n")
 	wanted := []string{
-		`acknowledged records may be only in memory, as on Apache Kafka \(barnabas\.durable=off\)`,
+		`records are on the disk before they are acknowledged \(barnabas\.durable=on\)`,
 		`Transitioning from RECOVERY to RUNNING`, `Kafka Server started \(kafka.server.KafkaRaftServer\)`, // Testcontainers wait for one of these
 		`data is stored in /.*/data `, `clients connect to 127\.0\.0\.1:\d+ \(PLAINTEXT: no authentication, no encryption\) `,
 		`metrics are at http://127\.0\.0\.1:\d+/metrics `,

@@ -13,6 +13,7 @@ import (
 func TestDefaultTopicSettingsAreTheLogsDefaults(t *testing.T) {
 	want := log.DefaultConfig()
 	want.TimestampAfterMax = time.Hour // log.Config alone has no limit
+	want.Durable = log.DurableOn       // and asks for no sync
 	if got := mustLoad(t, "").Topic(nil); !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
@@ -20,7 +21,7 @@ func TestDefaultTopicSettingsAreTheLogsDefaults(t *testing.T) {
 
 func TestTopicSettingsComeFromTopicThenDynamicThenStatic(t *testing.T) {
 	c := mustLoad(t, "log.retention.hours=2\nlog.retention.minutes=30\nlog.flush.scheduler.interval.ms=7\nlog.roll.hours=3\n"+
-		"compression.type=gzip\ncompression.gzip.level=5\nlog.message.timestamp.difference.max.ms=9\nlog.cleanup.policy=compact\nbarnabas.durable=on\n")
+		"compression.type=gzip\ncompression.gzip.level=5\nlog.message.timestamp.difference.max.ms=9\nlog.cleanup.policy=compact\nbarnabas.durable=auto\n")
 	got := c.Topic(nil)
 	if got.RetentionAge != 30*time.Minute || got.FlushInterval != 7*time.Millisecond || got.SegmentAge != 3*time.Hour {
 		t.Errorf("durations %+v", got)
@@ -28,7 +29,7 @@ func TestTopicSettingsComeFromTopicThenDynamicThenStatic(t *testing.T) {
 	if got.Compression != protocol.CodecGzip || got.CompressionLevel != 5 || got.ProducerCodec {
 		t.Errorf("compression %+v", got)
 	}
-	if got.TimestampBeforeMax != 9*time.Millisecond || got.TimestampAfterMax != 9*time.Millisecond || got.Delete || !got.Compact || got.Durable != log.DurableOn {
+	if got.TimestampBeforeMax != 9*time.Millisecond || got.TimestampAfterMax != 9*time.Millisecond || got.Delete || !got.Compact || got.Durable != log.DurableAuto {
 		t.Errorf("%+v", got)
 	}
 	c, _ = c.WithDynamic(map[string]string{"log.retention.ms": "20"}, map[string]string{"log.retention.ms": "10", "message.max.bytes": "5"})

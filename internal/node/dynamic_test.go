@@ -70,7 +70,7 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 		"log.cleanup.policy": "compact", "log.message.timestamp.type": "LogAppendTime",
 		"log.retention.bytes": "1000000", "log.retention.ms": "1000000", "log.flush.interval.ms": "1000", "log.roll.ms": "1000000", "log.roll.jitter.ms": "1000",
 		"max.connections.per.ip.overrides": "127.0.0.1:5", "errors.deadletterqueue.topic.name.prefix": "dead.",
-		"barnabas.drained.brokers": "7", "barnabas.durable": "on", "barnabas.client.racks": "10.1.0.0/16=a", "barnabas.client.racks.consumers": "User:a",
+		"barnabas.drained.brokers": "7", "barnabas.durable": "off", "barnabas.client.racks": "10.1.0.0/16=a", "barnabas.client.racks.consumers": "User:a",
 		"log.local.retention.bytes": "1000", "log.local.retention.ms": "1000", "log.remote.copy.lag.bytes": "1000",
 		metadata.UsedScramSeedsKey: "v1", tenant.RulesKey: "shop. max.topics=1", "metric.reporters": config.CruiseControlReporter,
 	}

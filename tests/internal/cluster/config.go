@@ -34,8 +34,8 @@ func (n *Node) brokerOptions() (peers.BrokerOptions, error) {
 		n.addFaultSettings(config)
 		options.JVM = []string{"-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"} // it starts sooner
 	}
-	if c.Encrypted { // durable records pass through the journal too
-		maps.Copy(config, map[string]string{"barnabas.encryption": "true", "barnabas.encryption.key.file": c.KeyFile(), "barnabas.durable": "on"})
+	if c.Encrypted {
+		maps.Copy(config, map[string]string{"barnabas.encryption": "true", "barnabas.encryption.key.file": c.KeyFile()})
 	}
 	if c.Store != nil {
 		maps.Copy(config, c.tieringConfig())
