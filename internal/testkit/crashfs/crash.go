@@ -25,7 +25,7 @@ func (d *Disk) AfterKill() *Disk {
 		}
 		c := new(*n)
 		copies[n] = c
-		c.data, c.writes = slices.Clip(n.data), slices.Clip(n.writes)
+		c.data, c.syncedData, c.writes = n.data.share(), n.syncedData.share(), slices.Clip(n.writes)
 		c.names, c.syncedNames, c.renames = maps.Clone(n.names), maps.Clone(n.syncedNames), slices.Clone(n.renames)
 		for _, names := range []map[string]*node{c.names, c.syncedNames} {
 			for name, child := range names {
@@ -46,7 +46,7 @@ func (d *Disk) AfterPowerCut(seed uint64) *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := rand.New(rand.NewPCG(seed, 0))
-	c := powerCut{order: d.order, seed: seed, contents: unsyncedDataPolicy(r.IntN(4))}
+	c := powerCut{order: d.order, seed: seed, contents: unsyncedDataPolicy(r.IntN(int(policyCount)))}
 	for _, committed := range d.committed {
 		c.committed = append(c.committed, committed+chooseKeptCount(r, d.seq-committed))
 	}
@@ -68,6 +68,8 @@ const (
 	wholeWrites                    // some first writes of each file
 	tornWrites                     // and the first sector of the next one
 	someSectors                    // in half of the files: any sectors, with holes between them
+	someWrites                     // in all files: each write is whole, missing or has such holes, whatever became of the earlier ones
+	policyCount
 )
 
 // powerCut is the choices of one power cut.
@@ -91,8 +93,8 @@ func (c *powerCut) survivingNode(name string, n *node) *node {
 	r := rand.New(rand.NewPCG(c.seed, hash.Sum64()))
 	next := &node{mount: n.mount, modified: n.modified}
 	if n.names == nil {
-		next.data = slices.Clip(c.survivingData(r, n))
-		next.syncedData = next.data
+		survivor := c.survivingData(r, n)
+		next.data, next.syncedData = survivor.share(), survivor.share()
 		return next
 	}
 	next.names = maps.Clone(n.syncedNames)
@@ -110,34 +112,50 @@ func (c *powerCut) survivingNode(name string, n *node) *node {
 }
 
 // survivingData returns what is left of a file.
-func (c *powerCut) survivingData(r *rand.Rand, n *node) []byte {
-	data, kept := slices.Clip(n.syncedData), chooseKeptCount(r, len(n.writes))
+func (c *powerCut) survivingData(r *rand.Rand, n *node) contents {
+	data, kept := n.syncedData.share(), chooseKeptCount(r, len(n.writes))
 	if c.contents == noWrites {
 		kept = 0
 	}
-	holes := c.contents == someSectors && r.IntN(2) == 0
+	holes := c.contents == someWrites || (c.contents == someSectors && r.IntN(2) == 0)
 	for i, w := range n.writes {
-		sector := min(sectorSize-w.pos%sectorSize, int64(len(w.data)))
 		switch {
 		case w.data == nil && c.order == PerMount:
 			if w.seq > c.committed[n.mount] {
 				return data
 			}
-			data = write{pos: min(w.pos, int64(len(data)))}.apply(data)
-		case w.data != nil && holes && (c.order == PerDirectory || w.pos < int64(len(data))): // ext4 raises the size after the write
-			for ; len(w.data) > 0; sector = min(sectorSize, int64(len(w.data))) {
-				if r.IntN(3) > 0 {
-					data = write{pos: w.pos, data: w.data[:sector]}.apply(data)
-				}
-				w.pos, w.data = w.pos+sector, w.data[sector:]
-			}
+			data.apply(write{pos: min(w.pos, data.size())})
+		case w.data != nil && holes && (c.order == PerDirectory || w.pos < data.size()): // ext4 raises the size after the write
+			c.keepSectors(r, &data, w)
 		case i < kept:
-			data = w.apply(data)
-		case i == kept && c.contents >= tornWrites && sector < int64(len(w.data)):
-			data = write{pos: w.pos, data: w.data[:sector]}.apply(data)
+			data.apply(w)
+		case i == kept && c.contents >= tornWrites && len(w.firstSector().data) < len(w.data):
+			data.apply(w.firstSector())
 		}
 	}
 	return data
+}
+
+// keepSectors applies some of the sectors of a write.
+func (c *powerCut) keepSectors(r *rand.Rand, data *contents, w write) {
+	// If each sector had its own fate, a large write would hardly ever be whole. A recovery would then never find a valid write
+	// behind a missing one.
+	keptOfThree := 2
+	if c.contents == someWrites {
+		keptOfThree = []int{0, 2, 3}[r.IntN(3)]
+	}
+	for len(w.data) > 0 {
+		sector := w.firstSector()
+		if r.IntN(3) < keptOfThree {
+			data.apply(sector)
+		}
+		w.pos, w.data = w.pos+int64(len(sector.data)), w.data[len(sector.data):]
+	}
+}
+
+// firstSector returns the part of a write that lies in its first sector.
+func (w write) firstSector() write {
+	return write{pos: w.pos, data: w.data[:min(sectorSize-w.pos%sectorSize, int64(len(w.data)))]}
 }
 
 // Change is a change that a power cut could undo.

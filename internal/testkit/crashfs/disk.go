@@ -45,8 +45,7 @@ type node struct {
 	names, syncedNames map[string]*node // nil for a file
 	renames            []rename         // lead from syncedNames to names
 
-	// The bytes of data and syncedData never change in place, so copies of a disk share them.
-	data, syncedData []byte
+	data, syncedData contents
 	writes           []write // lead from syncedData to data, unless pages were dropped
 	dropped          bool    // a failed sync has dropped pages: they are readable, but will never be written
 	unreported       bool    // no SyncAll has reported that failure yet
@@ -87,18 +86,6 @@ func (r rename) apply(names map[string]*node) {
 	}
 }
 
-// apply returns data with the write. It uses the spare capacity of data, but changes none of its bytes.
-func (w write) apply(data []byte) []byte {
-	size := int64(len(data))
-	switch {
-	case w.pos >= size:
-		return append(append(data, make([]byte, w.pos-size)...), w.data...)
-	case w.data == nil:
-		return data[:w.pos:w.pos]
-	}
-	return slices.Concat(data[:w.pos], w.data, data[min(size, w.pos+int64(len(w.data))):])
-}
-
 func (d *Disk) rename(dir *node, from, to string, n *node) {
 	d.seq++
 	r := rename{seq: d.seq, from: from, to: to, node: n}
@@ -113,14 +100,15 @@ func (d *Disk) create(dir *node, name string, n *node) {
 
 func (d *Disk) write(n *node, pos int64, data []byte) {
 	d.seq++
-	w, size := write{seq: d.seq, pos: pos, data: data}, len(n.data)
-	n.data, n.modified = w.apply(n.data), int64(d.seq)
+	w, size := write{seq: d.seq, pos: pos, data: data}, n.data.size()
+	n.data.apply(w)
+	n.modified = int64(d.seq)
 	if n.dropped && data != nil { // the kernel writes whole pages
 		w.pos = pos / sectorSize * sectorSize
-		w.data = n.data[w.pos : pos+int64(len(data))]
+		w.data = slices.Clone(n.data.bytes[w.pos : pos+int64(len(data))])
 	}
 	n.writes = append(n.writes, w)
-	if len(n.data) != size {
+	if n.data.size() != size {
 		n.metadata = d.seq
 	}
 }

@@ -26,7 +26,7 @@ func (f *file) Close() error { return nil }
 func (f *file) ReadAt(p []byte, pos int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if n := copy(p, f.node.data[min(pos, int64(len(f.node.data))):]); n < len(p) {
+	if n := copy(p, f.node.data.bytes[min(pos, f.node.data.size()):]); n < len(p) {
 		return n, io.EOF
 	}
 	return len(p), nil
@@ -44,7 +44,7 @@ func (f *file) WriteAt(p []byte, pos int64) (int, error) {
 func (f *file) Truncate(size int64) error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if size != int64(len(f.node.data)) {
+	if size != f.node.data.size() {
 		f.disk.write(f.node, size, nil)
 	}
 	return nil
@@ -77,11 +77,8 @@ func (f *file) beginSync() (end func(drop bool)) {
 
 // syncData makes the writes of a file up to the change seq durable.
 func (d *Disk) syncData(n *node, seq, metadata int) {
-	if last := len(n.writes) - 1; last >= 0 && n.writes[last].seq <= seq && !n.dropped {
-		n.syncedData, n.writes = slices.Clip(n.data), nil
-	}
 	for ; len(n.writes) > 0 && n.writes[0].seq <= seq; n.writes = n.writes[1:] {
-		n.syncedData = n.writes[0].apply(slices.Clip(n.syncedData))
+		n.syncedData.apply(n.writes[0])
 	}
 	d.committed[n.mount] = max(d.committed[n.mount], metadata)
 }
@@ -93,7 +90,7 @@ func (f *file) Stat() (fs.FileInfo, error) {
 }
 
 func (n *node) info(name string) fileInfo {
-	return fileInfo{name: path.Base(name), isDir: n.names != nil, size: int64(len(n.data)), modified: n.modified}
+	return fileInfo{name: path.Base(name), isDir: n.names != nil, size: n.data.size(), modified: n.modified}
 }
 
 type fileInfo struct {
