@@ -88,9 +88,10 @@ generate: ## the table of settings and the reference pages, from the code
 		-run 'Document|PublishedSchema' -update
 
 bench: ## beside Apache Kafka, in about 2 hours; writes the figures into the docs
-	for table in applications synced bulk busy broker groups cities distance transactions; do \
+	for table in applications bulk busy broker groups cities distance transactions; do \
 		$(GO) run ./tests/bench -publish $$table -rounds 3 -warm 25s -measure 3s -fill 10 $(BENCH_FLAGS) || exit; \
 	done
+	$(GO) run ./tests/bench -publish durability -rounds 5 -measure 2s $(BENCH_FLAGS)
 	$(GO) run ./tests/bench -publish readme -rounds 3 -measure 3s -equal-rate 1000 -reuse-apache
 
 packages: ## .deb and .rpm packages for amd64 and arm64 in dist/

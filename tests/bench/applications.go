@@ -14,7 +14,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
-	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 // application is a load as applications make it: keyed JSON records of about 400 bytes, which real clients compress and spread over
@@ -29,7 +28,6 @@ type application struct {
 	groups      int
 	linger      time.Duration
 	share, tls  bool
-	isSynced    bool // each write is on the disk before it is acknowledged
 	client      clientLibrary
 	values      func() [][]byte // for runFranzGo, in place of orderEvents
 }
@@ -91,14 +89,10 @@ var applications = func() []application {
 	}
 }()
 
-// syncedApplication has rows of its own. A broker that does not keep up with it slows its producers down, so the load still ends.
-var syncedApplication = application{name: "wide-synced", label: "synced writes: 500 partitions, lz4, 5,000 records a second", brokers: 1,
-	partitions: 500, codec: "lz4", rate: 5000, producers: 4, groups: 2, linger: 5 * time.Millisecond, isSynced: true, client: runFranzGo}
-
 // applicationScenarios returns what -applications runs on a cluster of so many brokers.
 func applicationScenarios(brokers int) []clusterScenario {
 	var list []clusterScenario
-	for _, a := range slices.Concat(applications, []application{syncedApplication}) {
+	for _, a := range applications {
 		if a.brokers == brokers {
 			list = append(list, clusterScenario{name: a.name, about: a.label, run: a.run})
 		}
@@ -133,18 +127,21 @@ func runApplications(cache *peers.Cache, o options, t *table) {
 const clientWarmUp = 8 * time.Second
 
 func (a application) run(ctx context.Context, b *clusterBench) error {
-	l := load{application: a, cache: b.cache, dir: b.dir, addr: b.brokers[0].Addr, authority: b.authority, warm: max(b.warm, clientWarmUp), measure: 2 * b.measure}
-	if a.tls {
-		l.addr = b.tlsAddr
-	}
-	var err error
-	if l.topic, err = b.spreadTopic(ctx, a.partitions); err != nil {
+	topic, err := b.spreadTopic(ctx, a.partitions)
+	if err != nil {
 		return err
 	}
-	if a.isSynced {
-		if err := b.syncWrites(l.topic); err != nil {
-			return err
-		}
+	if err := a.runOn(ctx, b, topic, max(b.warm, clientWarmUp)); err != nil {
+		return err
+	}
+	return b.deleteTopic(ctx, topic)
+}
+
+// runOn runs the load on a topic, and adds its figures.
+func (a application) runOn(ctx context.Context, b *clusterBench, topic string, warm time.Duration) error {
+	l := load{application: a, cache: b.cache, dir: b.dir, addr: b.brokers[0].Addr, topic: topic, authority: b.authority, warm: warm, measure: 2 * b.measure}
+	if a.tls {
+		l.addr = b.tlsAddr
 	}
 	var first, last procfs.Sample
 	var firstErr, lastErr error
@@ -174,20 +171,7 @@ func (a application) run(ctx context.Context, b *clusterBench) error {
 		b.add(a.name+": p99", "ms", ms(r.p99))
 	}
 	b.add(a.name+": anonymous memory", "MB", mb(last.RSSAnon))
-	return b.deleteTopic(ctx, l.topic)
-}
-
-// syncWrites has the broker sync the records of a topic before it acknowledges them.
-func (b *clusterBench) syncWrites(topic string) error {
-	c, err := replay.Dial(b.brokers[0].Addr, waitTimeout)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if b.kind.IsApache() {
-		return c.SetTopic(topic, "flush.messages", "1", waitTimeout)
-	}
-	return c.SetTopic(topic, "barnabas.durable", "on", waitTimeout)
+	return nil
 }
 
 // spreadTopic creates a topic whose replicas the controller places, and waits until all are in sync.

@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -14,7 +13,7 @@ import (
 )
 
 func (b *bench) openFloor() error {
-	program, err := buildFloor(b.cache.Root)
+	program, err := buildTool(b.cache.Root, floorSource)
 	if err != nil {
 		return err
 	}
@@ -23,43 +22,40 @@ func (b *bench) openFloor() error {
 		return err
 	}
 	b.addr = fmt.Sprintf("127.0.0.1:%d", ports[0])
-	if b.toy, err = startFloor(program, b.kind, b.addr, b.dir); err != nil {
+	if b.toy, err = startFloor(program, b.addr, b.dir); err != nil {
 		return err
 	}
 	b.pid = b.toy.Process.Pid
 	return nil
 }
 
-func buildFloor(root string) (program string, err error) {
-	program = filepath.Join(root, "bin", "floor-tests")
-	build := exec.Command("go", "build", "-o", program, "./tests/bench/floor")
+const floorSource = "tests/bench/floor"
+
+// buildTool builds a program of this tree.
+func buildTool(root, source string) (program string, err error) {
+	program = filepath.Join(root, "bin", filepath.Base(source)+"-tests")
+	build := exec.Command("go", "build", "-o", program, "./"+source)
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the floor: %w: %s", err, out)
+		return "", fmt.Errorf("build %s: %w: %s", source, err, out)
 	}
 	return program, nil
 }
 
-// startFloor starts the floor with the settings that the brokers have.
-func startFloor(program string, kind peers.Kind, addr, dir string, flags ...string) (*exec.Cmd, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
-	}
-	flags = append(flags, "-segment", strconv.Itoa(segmentBytes), "-retention", strconv.Itoa(retentionBytes),
-		"-check", (retentionCheck + deleteDelay).String(), fmt.Sprintf("-warm=%t", kind == warmFloorKind), addr, dir)
-	toy := exec.Command(program, flags...)
+func startFloor(program, addr, dir string, flags ...string) (*exec.Cmd, error) {
+	toy := exec.Command(program, append(flags, dir, addr)...)
 	toy.Stderr = os.Stderr
 	toy.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return toy, toy.Start()
 }
 
-// openFloors starts three floors, each of which has the two others write what it gets with acks=all.
+// openFloors starts the floors of a cluster, each of which has the others write what it gets with acks=all.
 func (b *clusterBench) openFloors() error {
-	program, err := buildFloor(b.cache.Root)
+	program, err := buildTool(b.cache.Root, floorSource)
 	if err != nil {
 		return err
 	}
-	ports, err := peers.FreePorts(clusterSize)
+	ports, err := peers.FreePorts(b.size)
 	if err != nil {
 		return err
 	}
@@ -69,7 +65,7 @@ func (b *clusterBench) openFloors() error {
 	}
 	for i, addr := range addrs {
 		others := slices.Delete(slices.Clone(addrs), i, i+1)
-		toy, err := startFloor(program, b.kind, addr, filepath.Join(b.dir, fmt.Sprint(i)), "-followers", strings.Join(others, ","))
+		toy, err := startFloor(program, addr, filepath.Join(b.dir, fmt.Sprint(i)), "-followers", strings.Join(others, ","))
 		if err != nil {
 			return err
 		}

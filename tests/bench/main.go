@@ -7,6 +7,7 @@
 //	go run ./tests/bench -brokers barnabas      Barnabas alone
 //	go run ./tests/bench -rounds 3 -fill 10     three rounds each, 10 GB for the kill -9 restart
 //	go run ./tests/bench -only idle,produce-16k some scenarios
+//	go run ./tests/bench -durability -rounds 5 -measure 2s   all on their defaults, so only Barnabas and the floor sync
 //	go run ./tests/bench -applications          real clients with the loads of applications, on one broker and on three
 //	go run ./tests/bench -busy                  a light application beside busy work, on a broker with one core
 //	go run ./tests/bench -mirror                a mirror beside MirrorMaker 2
@@ -67,7 +68,7 @@ type options struct {
 	mirror, link, zones   bool
 	distance, scale       bool
 	gray, grayInside      bool
-	busy                  bool
+	busy, durability      bool
 	busyClient            string
 	nodes                 int
 	profiles              string
@@ -81,7 +82,7 @@ type options struct {
 func parseFlags() (options, error) {
 	o := options{settings: map[string]string{}}
 	flag.StringVar(&o.brokers, "brokers", "apache-4.4.0,barnabas,floor",
-		"what to measure, parted by commas: barnabas, apache-3.9.2, apache-4.3.1, apache-4.4.0, floor, floor-warm; with -distance and -zones also "+
+		"what to measure, parted by commas: barnabas, apache-3.9.2, apache-4.3.1, apache-4.4.0, floor; with -distance and -zones also "+
 			string(tunedApache))
 	flag.IntVar(&o.rounds, "rounds", 1, "how often to go through all brokers")
 	flag.DurationVar(&o.warm, "warm", 25*time.Second, "load before the first measurement of Apache's brokers, whose compiler needs it; the others get a fifth")
@@ -98,6 +99,7 @@ func parseFlags() (options, error) {
 	flag.BoolVar(&o.reuseApache, "reuse-apache", false,
 		"for one broker, -applications, -busy, -distance and -zones: start and warm up Apache Kafka once for all rounds")
 	flag.BoolVar(&o.applications, "applications", false, "measure the loads of applications, and the crash of a node")
+	flag.BoolVar(&o.durability, "durability", false, "measure what the syncs of the default cost, beside the floor and the disk alone")
 	flag.BoolVar(&o.busy, "busy", false, "measure a light application beside busy work, on a broker with one core; needs two cores, taskset and chrt")
 	flag.StringVar(&o.busyClient, "busy-client", "", "for -busy itself: run the clients that this JSON describes")
 	flag.BoolVar(&o.mirror, "mirror", false, "measure a mirror, beside MirrorMaker 2 with a target of Apache Kafka")
@@ -109,7 +111,7 @@ func parseFlags() (options, error) {
 	flag.BoolVar(&o.grayInside, "gray-inside", false, "for -gray itself: measure one scenario in the namespaces of this process")
 	flag.BoolVar(&o.scale, "scale", false, "measure the CPU time of -nodes brokers: idle, for the creation of -partitions, and idle with them")
 	flag.IntVar(&o.nodes, "nodes", 40, "with -scale: how many brokers; three of them are controllers too")
-	flag.StringVar(&o.profiles, "profiles", "", "with -scale: a folder for CPU profiles of the active controller and a plain broker in each phase")
+	flag.StringVar(&o.profiles, "profiles", "", "a folder for CPU profiles: of each load of -durability, or of two nodes in each phase of -scale")
 	flag.BoolVar(&o.pageRows, "page-rows", false, "measure the scenarios of "+performancePage+" on -brokers, each in every round, and write no page")
 	flag.BoolVar(&o.tiering, "tiering", false, "measure tiered storage with -fill GB in a directory; the broker barnabas-s3 uses SeaweedFS over HTTPS")
 	flag.Float64Var(&o.fillS3, "fill-s3", 0, "with -tiering: the most GB for barnabas-s3; 0 is -fill")
@@ -119,7 +121,7 @@ func parseFlags() (options, error) {
 	flag.StringVar(&o.publish, "publish", "",
 		"measure the rows of a table, and write it: readme, or a table of "+performancePage+", whose source names them")
 	flag.BoolVar(&o.render, "render", false, "write both pages from their saved figures, and end")
-	flag.Func("set", "with -cluster, -applications, -busy, -distance, -zones and -scale: KEY=VALUE for all brokers; may be repeated", func(text string) error {
+	flag.Func("set", "KEY=VALUE for all brokers of -cluster, -applications, -durability, -busy, -distance, -zones, -scale; repeatable", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")
 		if !ok {
 			return errors.New("it is not KEY=VALUE")
@@ -149,8 +151,8 @@ func parseFlags() (options, error) {
 	if o.scale && (o.nodes <= clusterSize || o.partitions < 1) {
 		return o, fmt.Errorf("-scale needs more than %d -nodes, and -partitions", clusterSize)
 	}
-	if o.profiles != "" && !o.scale {
-		return o, errors.New("-profiles needs -scale")
+	if o.profiles != "" && !o.scale && !o.durability {
+		return o, errors.New("-profiles needs -scale or -durability")
 	}
 	if o.publish == "" && !o.pageRows {
 		return o, nil
@@ -162,7 +164,7 @@ func parseFlags() (options, error) {
 func (o options) withRowsOfPage() (options, error) {
 	var err error
 	flag.Visit(func(f *flag.Flag) {
-		otherModes := []string{"applications", "busy", "mirror", "link", "cluster", "tiering", "image", "distance", "scale", "gray", "zones"}
+		otherModes := []string{"applications", "durability", "busy", "mirror", "link", "cluster", "tiering", "image", "distance", "scale", "gray", "zones"}
 		isOtherMode := slices.Contains(otherModes, f.Name)
 		if o.publish != "" && (isOtherMode || slices.Contains([]string{"brokers", "only", "page-rows"}, f.Name)) {
 			err = fmt.Errorf("-publish chooses what is measured and cannot be used with -%s", f.Name)
@@ -189,6 +191,9 @@ func (o options) withRowsOfPage() (options, error) {
 	o.brokers = string(publishedApache + "," + peers.Barnabas)
 	if p.name == citiesTable.name || p.name == distanceTable.name {
 		o.brokers = string(publishedApache + "," + tunedApache + "," + peers.Barnabas)
+	}
+	if p.name == durabilityTable.name {
+		o.brokers += "," + string(floorKind)
 	}
 	if o.other != "" { // it is printed, and not published
 		o.brokers += "," + string(otherBarnabas)
@@ -293,33 +298,7 @@ func run() error {
 			return err
 		}
 	}
-	if o.applications || o.pageRows {
-		runApplications(cache, o, &t)
-	}
-	if o.busy || o.pageRows {
-		runBusy(cache, o, &t)
-	}
-	if o.distance || o.pageRows {
-		runDistances(cache, o, &t)
-	}
-	switch {
-	case o.tiering:
-		runTiering(cache, o, &t)
-	case o.mirror:
-		runMirrors(cache, o, &t)
-	case o.link:
-		runLinks(cache, o, &t)
-	case o.zones:
-		runZones(cache, o, &t)
-	case o.cluster:
-		runClusters(cache, o, &t)
-	case o.gray:
-		runGray(cache, o, &t)
-	case o.scale:
-		runScale(cache, o, &t)
-	case !o.applications && !o.busy && !o.distance:
-		runBrokers(cache, o, &t)
-	}
+	runModes(cache, o, &t)
 	t.print(os.Stdout)
 	if o.out != "" { // also after a failure, which must not cost the other figures
 		if err := writeJSON(o.out, t.figures); err != nil {
@@ -339,6 +318,40 @@ func run() error {
 		return p.publish(cache.Root, r)
 	}
 	return nil
+}
+
+// runModes measures what the flags have chosen.
+func runModes(cache *peers.Cache, o options, t *table) {
+	if o.durability || o.pageRows {
+		runDurability(cache, o, t)
+	}
+	if o.applications || o.pageRows {
+		runApplications(cache, o, t)
+	}
+	if o.busy || o.pageRows {
+		runBusy(cache, o, t)
+	}
+	if o.distance || o.pageRows {
+		runDistances(cache, o, t)
+	}
+	switch {
+	case o.tiering:
+		runTiering(cache, o, t)
+	case o.mirror:
+		runMirrors(cache, o, t)
+	case o.link:
+		runLinks(cache, o, t)
+	case o.zones:
+		runZones(cache, o, t)
+	case o.cluster:
+		runClusters(cache, o, t)
+	case o.gray:
+		runGray(cache, o, t)
+	case o.scale:
+		runScale(cache, o, t)
+	case !o.applications && !o.busy && !o.distance && !o.durability:
+		runBrokers(cache, o, t)
+	}
 }
 
 // runBrokers measures single brokers of each kind, one after the other. With -publish it stops at the first scenario
@@ -383,6 +396,9 @@ func listScenarios() {
 	}
 	for _, s := range append(applicationScenarios(1), applicationScenarios(clusterSize)...) {
 		fmt.Printf("%-16s %s (-applications)\n", s.name, s.about)
+	}
+	for _, s := range durabilityScenarios {
+		fmt.Printf("%-16s %s (-durability)\n", s.name, s.about)
 	}
 	for _, s := range busyScenarios {
 		fmt.Printf("%-16s a light application %s (-busy)\n", s.name, s.label)

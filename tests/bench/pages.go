@@ -33,7 +33,7 @@ type publication struct {
 
 var (
 	applicationsTable = publication{"applications", performancePage, applicationNames(), results.applicationsSection, results.applicationCharts}
-	syncedTable       = publication{"synced", performancePage, syncedApplication.name, results.syncedSection, noCharts}
+	durabilityTable   = publication{"durability", performancePage, durabilityScenarioNames(), results.durabilitySection, noCharts}
 	bulkTable         = publication{"bulk", performancePage, bulkScenarios, results.busySection, noCharts}
 	busyTable         = publication{"busy", performancePage, otherBusyScenarios(), results.busySection, noCharts}
 	brokerTable       = publication{"broker", performancePage, brokerScenarios, results.brokerSection, results.brokerCharts}
@@ -43,7 +43,7 @@ var (
 	transactionsTable = publication{"transactions", performancePage, transactionScenarioNames(), results.transactionsSection, noCharts}
 	readmeTable       = publication{"readme", "README.md", readmeScenarios, results.readmeSection, noCharts}
 
-	performanceTables = []publication{applicationsTable, syncedTable, bulkTable, busyTable, brokerTable, groupsTable,
+	performanceTables = []publication{durabilityTable, applicationsTable, bulkTable, busyTable, brokerTable, groupsTable,
 		citiesTable, distanceTable, transactionsTable}
 	publications = append(slices.Clone(performanceTables), readmeTable)
 )
@@ -119,9 +119,17 @@ func (p publication) beginMarker() string {
 	return "<!-- Written by make bench (-publish " + p.name + "). Do not edit. -->\n"
 }
 
+// withResults leaves out the tables that are new, and have not been measured yet.
+func withResults(root string, all []publication) []publication {
+	return slices.DeleteFunc(slices.Clone(all), func(p publication) bool {
+		_, err := os.Stat(filepath.Join(root, p.resultsFile()))
+		return errors.Is(err, os.ErrNotExist)
+	})
+}
+
 // republish writes the pages from the saved results.
 func republish(root string) error {
-	for _, p := range publications {
+	for _, p := range withResults(root, publications) {
 		r, err := readResults(filepath.Join(root, p.resultsFile()))
 		if err != nil {
 			return err
@@ -202,10 +210,6 @@ func (r results) circumstances() string {
 
 func (r results) applicationsSection() (string, error) {
 	return r.comparisonSection(r.applicationCharts(), applicationRows())
-}
-
-func (r results) syncedSection() (string, error) {
-	return r.comparisonSection(nil, r.syncedRows())
 }
 
 func (r results) groupsSection() (string, error) {

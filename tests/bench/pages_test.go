@@ -24,7 +24,7 @@ func savedResults(t *testing.T, p publication) results {
 }
 
 func TestPagesAndChartsMatchSavedResults(t *testing.T) {
-	for _, p := range publications {
+	for _, p := range withResults(repository, publications) {
 		files, err := p.render(repository, savedResults(t, p))
 		if err != nil {
 			t.Fatal(err)
@@ -126,7 +126,7 @@ func TestReadmeShowsTheWorstRowOfTheRun(t *testing.T) {
 
 func TestReadmeRunIncludesTheWorstRowOfThePerformancePage(t *testing.T) {
 	var all results
-	for _, p := range performanceTables {
+	for _, p := range withResults(repository, performanceTables) {
 		r := savedResults(t, p)
 		if p.name == brokerTable.name { // the names of its figures depend on these
 			all.Apache, all.EqualRate, all.FillBytes = r.Apache, r.EqualRate, r.FillBytes

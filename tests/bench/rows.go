@@ -45,13 +45,7 @@ const (
 
 // pageRows are the rows of performancePage in which two brokers are compared.
 func (r results) pageRows() []row {
-	return slices.Concat(applicationRows(), r.syncedRows(), r.busyRows(), r.syntheticRows(), r.groupRows())
-}
-
-func (r results) syncedRows() []row {
-	return r.optionalRows("Synced writes: 500 partitions, 5,000 records a second",
-		row{"producer to consumer: p50", syncedApplication.name + ": p50", "ms", lower},
-		row{"acknowledged", syncedApplication.name + ": written", "records/s", notComparable})
+	return slices.Concat(applicationRows(), r.durabilityRows(), r.busyRows(), r.syntheticRows(), r.groupRows())
 }
 
 func (r results) groupRows() []row { return r.optionalRows("Consumer groups", joinRow, leaveRow) }

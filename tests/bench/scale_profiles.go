@@ -66,22 +66,27 @@ func (b *scaleBench) startProfiles(ctx context.Context, phase string) (stop func
 
 // profileUntil takes one part after the other. It finishes the part during which ctx ends.
 func profileUntil(ctx context.Context, adminAddr, prefix string) (parts []profilePart, err error) {
-	client := http.Client{Timeout: waitTimeout}
 	for ctx.Err() == nil {
 		part := profilePart{path: fmt.Sprintf("%s-%03d.pprof", prefix, len(parts)+1), began: time.Now()}
-		response, err := client.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", adminAddr, scaleWindow.Seconds()))
-		if err != nil {
+		if part.data, err = takeProfile(adminAddr, scaleWindow); err != nil {
 			return parts, err
-		}
-		part.data, err = io.ReadAll(response.Body)
-		response.Body.Close()
-		if err != nil {
-			return parts, err
-		}
-		if response.StatusCode != http.StatusOK {
-			return parts, fmt.Errorf("a profile of %s: %s: %s", adminAddr, response.Status, part.data)
 		}
 		parts = append(parts, part)
 	}
 	return parts, nil
+}
+
+// takeProfile returns a CPU profile of a whole number of seconds.
+func takeProfile(adminAddr string, length time.Duration) ([]byte, error) {
+	client := http.Client{Timeout: waitTimeout}
+	response, err := client.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", adminAddr, max(1, length/time.Second)))
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	data, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("a profile of %s: %s: %s", adminAddr, response.Status, data)
+	}
+	return data, err
 }

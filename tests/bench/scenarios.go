@@ -17,13 +17,10 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
-// The floor, and the floor in the page cache's best case; see tests/bench/floor.
-const (
-	floorKind     peers.Kind = "floor"
-	warmFloorKind peers.Kind = "floor-warm"
-)
+// floorKind is the program in tests/bench/floor.
+const floorKind peers.Kind = "floor"
 
-func isFloor(kind peers.Kind) bool { return kind == floorKind || kind == warmFloorKind }
+func isFloor(kind peers.Kind) bool { return kind == floorKind }
 
 // bench is the measuring of one broker in one round. The broker of the load scenarios
 // runs on from one to the next.
@@ -64,15 +61,11 @@ var scenarios = []scenario{
 	{name: "start", about: "exec to the first acknowledged produce, on no data", run: func(ctx context.Context, b *bench) error { return b.start(ctx) }},
 	{name: "idle", about: "memory and CPU time of an idle broker", run: func(ctx context.Context, b *bench) error { return b.idle(ctx) }},
 	{name: "produce-16k", about: "16 records of 1 KB per request, 4 connections, 5 in flight", floor: true,
-		run: func(ctx context.Context, b *bench) error { return b.produce16K(ctx) }},
+		run: func(ctx context.Context, b *bench) error { return b.perByte(ctx, produce16KFigure, load16K) }},
 	{name: "produce-1m", about: "1000 records of 1 KB per request, 2 connections, 3 in flight", floor: true,
-		run: func(ctx context.Context, b *bench) error {
-			return b.perByte(ctx, produce1MFigure, replay.Load{Partitions: 2, Connections: 2, InFlight: 3, Records: 1000, RecordSize: 1024})
-		}},
+		run: func(ctx context.Context, b *bench) error { return b.perByte(ctx, produce1MFigure, load1M) }},
 	{name: "produce-one", about: "one record of 100 B per request: 16 × 5, 1 × 5, 256 × 1", floor: true,
 		run: func(ctx context.Context, b *bench) error { return b.produceOne(ctx) }},
-	{name: "durable", about: "every response waits for the disk: 64 producers of one record on 1 and on 64 partitions; 16 KB per request",
-		run: func(ctx context.Context, b *bench) error { return b.durable(ctx) }},
 	{name: "storm", about: "256 connections at once, one request each", run: func(ctx context.Context, b *bench) error { return b.storm(ctx) }},
 	{name: "fetch", about: "fetch from the page cache, 1 MB and 16 KB per request, 4 connections",
 		run: func(ctx context.Context, b *bench) error { return b.fetch(ctx) }},
@@ -101,7 +94,7 @@ const waitTimeout = 5 * time.Minute
 
 func (b *bench) add(name, unit string, value float64) { b.table.add(string(b.kind), name, unit, value) }
 
-// What every broker and the floor keep of a load. Small segments and little retention let a
+// What every broker keeps of a load. Small segments and little retention let a
 // run of many loads fit on the disk; a faster broker rolls and removes segments more often.
 const (
 	segmentBytes   = 256 << 20
@@ -167,18 +160,14 @@ func (b *bench) close() {
 
 // topic makes a topic for one load; done deletes it.
 func (b *bench) topic(name string, partitions int) (done func(), err error) {
-	return b.topicWith(name, partitions, nil)
-}
-
-func (b *bench) topicWith(name string, partitions int, settings map[string]string) (done func(), err error) {
 	if isFloor(b.kind) {
-		return func() { b.dropFloorTopic(name) }, waitForPort(b.addr)
+		return func() {}, waitForPort(b.addr)
 	}
 	c, err := replay.Dial(b.addr, waitTimeout)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.CreateTopic(name, int32(partitions), settings, waitTimeout); err != nil {
+	if err := c.CreateTopic(name, int32(partitions), nil, waitTimeout); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -192,15 +181,6 @@ func (b *bench) topicWith(name string, partitions int, settings map[string]strin
 			time.Sleep(topicGone)
 		}
 	}, nil
-}
-
-// dropFloorTopic removes a topic's files from under the floor, as a broker does itself.
-func (b *bench) dropFloorTopic(name string) {
-	dirs, _ := filepath.Glob(filepath.Join(b.dir, name+"-*"))
-	for _, dir := range dirs {
-		os.RemoveAll(dir)
-	}
-	time.Sleep(topicGone)
 }
 
 // topicGone is how long a deleted topic's files are waited for.
@@ -317,11 +297,6 @@ func (b *bench) idle(ctx context.Context) error {
 
 // load warms the broker up once and then runs one load, and returns what the broker used.
 func (b *bench) load(ctx context.Context, load replay.Load) (replay.Stats, usage, error) {
-	return b.loadWith(ctx, load, nil)
-}
-
-// loadWith is load on a topic that has settings of its own.
-func (b *bench) loadWith(ctx context.Context, load replay.Load, settings map[string]string) (replay.Stats, usage, error) {
 	if err := b.open(); err != nil {
 		return replay.Stats{}, usage{}, err
 	}
@@ -330,7 +305,7 @@ func (b *bench) loadWith(ctx context.Context, load replay.Load, settings map[str
 	}
 	b.loads++ // a new topic each time: a deleted name may not be free at once
 	load.Addr, load.Topic, load.Acks = b.addr, fmt.Sprintf("load-%d", b.loads), 1
-	done, err := b.topicWith(load.Topic, load.Partitions, settings)
+	done, err := b.topic(load.Topic, load.Partitions)
 	if err != nil {
 		return replay.Stats{}, usage{}, err
 	}
@@ -398,9 +373,10 @@ func (b *bench) used(load func() (replay.Stats, error)) (replay.Stats, usage, er
 	return stats, usage{after.CPU - before.CPU, after.User - before.User}, err
 }
 
-func (b *bench) produce16K(ctx context.Context) error {
-	return b.perByte(ctx, produce16KFigure, replay.Load{Partitions: 4, Connections: 4, InFlight: 5, Records: 16, RecordSize: 1024})
-}
+var (
+	load16K = replay.Load{Partitions: 4, Connections: 4, InFlight: 5, Records: 16, RecordSize: 1024}
+	load1M  = replay.Load{Partitions: 2, Connections: 2, InFlight: 3, Records: 1000, RecordSize: 1024}
+)
 
 func (b *bench) perByte(ctx context.Context, name string, load replay.Load) error {
 	stats, cpu, err := b.load(ctx, load)
@@ -433,34 +409,6 @@ func (b *bench) produceOne(ctx context.Context) error {
 	}
 	return nil
 }
-
-// durable measures topics with flush.messages=1, which all brokers have.
-func (b *bench) durable(ctx context.Context) error {
-	for _, partitions := range []int{1, 64} {
-		stats, cpu, err := b.loadWith(ctx, replay.Load{Partitions: partitions, Connections: 64, InFlight: 1, Records: 1, RecordSize: 100}, synced)
-		if err != nil {
-			return err
-		}
-		name := fmt.Sprintf("synced, one 100 B record, 64×1, %d partitions", partitions)
-		b.add(name, "cpu µs/req", cpu.total.Seconds()*1e6/float64(stats.Requests))
-		b.add(name+": rate", "req/s", stats.PerSecond())
-		b.add(name+": p99", "ms", ms(stats.Latency.Quantile(.99)))
-	}
-	for _, settings := range []map[string]string{nil, synced} {
-		stats, _, err := b.loadWith(ctx, replay.Load{Partitions: 4, Connections: 4, InFlight: 5, Records: 16, RecordSize: 1024}, settings)
-		if err != nil {
-			return err
-		}
-		name := "16 KB, 4×5, not synced"
-		if settings != nil {
-			name = "16 KB, 4×5, synced"
-		}
-		b.add(name+": rate", "MB/s", stats.BytesPerSecond()/1e6)
-	}
-	return nil
-}
-
-var synced = map[string]string{"flush.messages": "1"}
 
 func (b *bench) storm(ctx context.Context) error {
 	if err := b.open(); err != nil {

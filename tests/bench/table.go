@@ -112,12 +112,10 @@ func (t *table) print(w io.Writer) {
 
 // note says what the figures are of.
 const note = `Figures are medians over the rounds, with the range behind. cpu is the broker's user and system time together.
-All brokers and the floor write segments of 256 MiB to the same disk and keep 512 MiB of a partition, looked after every second;
+Except with -durability, all brokers write segments of 256 MiB and keep 512 MiB of a partition, looked after every second;
 in grow, refill and -tiering they keep everything, and the latency is that of 1,000 records of 1 KB a second with acks=all.
-floor: a toy that reads the frame, checks the CRC, patches the offset, appends to a file that grows, rolls and is removed as the
-brokers' are, and responds; one kind of request, no indexes, no metadata, no metrics. floor-warm overwrites one file per partition
-instead, whose pages are in memory already, which no log can. On a virtual machine a page that is new to it costs far more than
-what is done with it.
+floor: a toy that reads the frame, checks the CRC, patches the offset, overwrites a part of one file with direct I/O, syncs it
+and responds; one kind of request, no log to read from, no indexes, no metadata, no metrics.
 many partitions: one topic, created and grown by requests for 5,000 partitions each.
 `
 
