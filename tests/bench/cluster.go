@@ -47,6 +47,7 @@ type clusterBench struct {
 
 	fillBytes int64             // on each broker, in changeScenarios; 0 in the others, whose partitions keep only retentionBytes
 	rate      string            // --rate of `barnabas cluster balance`; "" for none
+	syncDelay time.Duration     // is added to each sync
 	settings  map[string]string // of all brokers, from -set
 
 	// configure, if not nil, changes the settings of a node, which has one spare port.
@@ -78,6 +79,7 @@ var clusterScenarios = []clusterScenario{
 	{"produce", "acks=all to partitions that all brokers lead: CPU time of all three, latency",
 		func(ctx context.Context, b *clusterBench) error { return b.produce(ctx) }},
 	{"latency", "from the producer to a consumer at a fixed rate", func(ctx context.Context, b *clusterBench) error { return b.latency(ctx) }},
+	writeScenario("write", 0),
 	{"memory", "of all three brokers after these loads", func(ctx context.Context, b *clusterBench) error { return b.memory(ctx) }},
 	{"failover", "kill -9 of a broker that leads many partitions: when each takes a write with acks=all again",
 		func(ctx context.Context, b *clusterBench) error { return b.failover(ctx) }},
@@ -161,6 +163,10 @@ func (b *clusterBench) configureNode(n *cluster.Node, options *peers.BrokerOptio
 	}
 	if b.wrap != nil {
 		options.Wrap = b.wrap(n)
+	}
+	var err error
+	if options.Wrap, err = b.withSyncDelay(options.Wrap...); err != nil {
+		return err
 	}
 	if b.size == 1 && n.ID == 1 && !b.onZooKeeper {
 		if err := b.addTLSListener(config, n.SparePorts[0]); err != nil {
@@ -488,7 +494,8 @@ func (b *clusterBench) idleCost(ctx context.Context) error {
 
 func (o options) newCluster(cache *peers.Cache, kind peers.Kind, round int, t *table) *clusterBench {
 	b := &clusterBench{cache: cache, kind: kind, size: clusterSize, other: o.other, dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", kind, round)),
-		warm: o.warm, measure: o.measure, led: 1000, idle: o.partitions, onZooKeeper: o.zookeeper, table: t, rate: o.rate, settings: o.settings}
+		warm: o.warm, measure: o.measure, led: 1000, idle: o.partitions, onZooKeeper: o.zookeeper, table: t, rate: o.rate,
+		settings: o.settings, syncDelay: o.syncDelay}
 	if !kind.IsApache() {
 		b.warm /= 5
 	}
@@ -531,6 +538,11 @@ func (b *clusterBench) run(ctx context.Context, scenarios []clusterScenario) {
 	if err := b.open(ctx); err != nil {
 		b.table.fail(string(b.kind), "start", err)
 		return
+	}
+	if b.syncDelay > 0 {
+		if _, err := b.measureDisk("the disk alone"); err != nil {
+			b.table.fail(string(b.kind), "disk", err)
+		}
 	}
 	for _, s := range scenarios {
 		b.table.idle.begin()

@@ -90,6 +90,7 @@ func (d distance) scenarios() (list []clusterScenario) {
 		list = append(list, clusterScenario{name, fmt.Sprint(rate, " records a second, from the producer to a consumer"),
 			func(ctx context.Context, b *clusterBench) error { return b.steadyLatency(ctx, name, rate) }})
 	}
+	list = append(list, writeScenario(writeName(d.roundTrip), d.roundTrip))
 	for _, l := range d.transactions {
 		list = append(list, l.scenario(d.roundTrip))
 	}

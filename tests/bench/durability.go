@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,7 +45,10 @@ var durabilityScenarios = []durabilityScenario{
 	{"durable-light", "a light application, from producer to consumer", isBroker,
 		costOf(application{partitions: 1, codec: "none", rate: lightRate, producers: 1, groups: 1, client: runFranzGo})},
 	{"durable-disk", "synced writes of the floor without a network", isFloor,
-		func(_ context.Context, b *durabilityBench, name string) error { return b.measureDisk(name) }},
+		func(_ context.Context, b *durabilityBench, name string) error {
+			_, err := b.measureDisk(name)
+			return err
+		}},
 }
 
 func durabilityScenarioNames() string {
@@ -227,30 +229,6 @@ func (b *durabilityBench) segmentBytesOf(topic string) (total int64, err error) 
 		return 0, fmt.Errorf("%s has no segment with records", topic)
 	}
 	return total, nil
-}
-
-// measureDisk adds what one writer gets from the disk of the brokers.
-func (b *clusterBench) measureDisk(name string) error {
-	program, err := buildTool(b.cache.Root, floorSource)
-	if err != nil {
-		return err
-	}
-	syscall.Sync()
-	b.table.idle.begin()
-	cmd := exec.Command(program, "-disk", (b.measure / 4).String(), filepath.Join(b.dir, "disk"))
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return err
-	}
-	var small time.Duration
-	var rate float64
-	if _, err := fmt.Sscan(string(out), &small, &rate); err != nil {
-		return err
-	}
-	b.add(name+": 4 KB, p50", "ms", ms(small))
-	b.add(name+": 4 MB", "MB/s", rate/1e6)
-	return nil
 }
 
 func (r results) durabilityRows() []row {

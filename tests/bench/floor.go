@@ -13,7 +13,7 @@ import (
 )
 
 func (b *bench) openFloor() error {
-	program, err := buildTool(b.cache.Root, floorSource)
+	program, err := b.cache.Program(floorSource)
 	if err != nil {
 		return err
 	}
@@ -22,7 +22,7 @@ func (b *bench) openFloor() error {
 		return err
 	}
 	b.addr = fmt.Sprintf("127.0.0.1:%d", ports[0])
-	if b.toy, err = startFloor(program, b.addr, b.dir); err != nil {
+	if b.toy, err = startFloor([]string{program}, b.addr, b.dir); err != nil {
 		return err
 	}
 	b.pid = b.toy.Process.Pid
@@ -31,19 +31,8 @@ func (b *bench) openFloor() error {
 
 const floorSource = "tests/bench/floor"
 
-// buildTool builds a program of this tree.
-func buildTool(root, source string) (program string, err error) {
-	program = filepath.Join(root, "bin", filepath.Base(source)+"-tests")
-	build := exec.Command("go", "build", "-o", program, "./"+source)
-	build.Dir = root
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build %s: %w: %s", source, err, out)
-	}
-	return program, nil
-}
-
-func startFloor(program, addr, dir string, flags ...string) (*exec.Cmd, error) {
-	toy := exec.Command(program, append(flags, dir, addr)...)
+func startFloor(command []string, addr, dir string, flags ...string) (*exec.Cmd, error) {
+	toy := exec.Command(command[0], slices.Concat(command[1:], flags, []string{dir, addr})...)
 	toy.Stderr = os.Stderr
 	toy.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return toy, toy.Start()
@@ -51,7 +40,11 @@ func startFloor(program, addr, dir string, flags ...string) (*exec.Cmd, error) {
 
 // openFloors starts the floors of a cluster, each of which has the others write what it gets with acks=all.
 func (b *clusterBench) openFloors() error {
-	program, err := buildTool(b.cache.Root, floorSource)
+	program, err := b.cache.Program(floorSource)
+	if err != nil {
+		return err
+	}
+	command, err := b.withSyncDelay(program)
 	if err != nil {
 		return err
 	}
@@ -65,7 +58,7 @@ func (b *clusterBench) openFloors() error {
 	}
 	for i, addr := range addrs {
 		others := slices.Delete(slices.Clone(addrs), i, i+1)
-		toy, err := startFloor(program, addr, filepath.Join(b.dir, fmt.Sprint(i)), "-followers", strings.Join(others, ","))
+		toy, err := startFloor(command, addr, filepath.Join(b.dir, fmt.Sprint(i)), "-followers", strings.Join(others, ","))
 		if err != nil {
 			return err
 		}

@@ -72,7 +72,7 @@ type options struct {
 	busyClient            string
 	nodes                 int
 	profiles              string
-	holdLink              time.Duration
+	holdLink, syncDelay   time.Duration
 	pageRows              bool   // also set by -publish
 	publish               string // the name of a publication, or ""
 	list, render          bool
@@ -117,6 +117,7 @@ func parseFlags() (options, error) {
 	flag.Float64Var(&o.fillS3, "fill-s3", 0, "with -tiering: the most GB for barnabas-s3; 0 is -fill")
 	flag.BoolVar(&o.cluster, "cluster", false, "measure clusters of three brokers")
 	flag.BoolVar(&o.zookeeper, "zookeeper", false, "with -cluster: keep the metadata in ZooKeeper, and measure the controller with -partitions")
+	flag.DurationVar(&o.syncDelay, "sync-delay", 0, "with -applications, -durability, -cluster and -distance: add this time to each sync")
 	flag.BoolVar(&o.list, "list", false, "list the scenarios and end")
 	flag.StringVar(&o.publish, "publish", "",
 		"measure the rows of a table, and write it: readme, or a table of "+performancePage+", whose source names them")
@@ -153,6 +154,9 @@ func parseFlags() (options, error) {
 	}
 	if o.profiles != "" && !o.scale && !o.durability {
 		return o, errors.New("-profiles needs -scale or -durability")
+	}
+	if o.syncDelay != 0 && (o.syncDelay < 0 || !(o.applications || o.durability || o.cluster || o.distance)) {
+		return o, errors.New("-sync-delay needs a positive time, and -applications, -durability, -cluster or -distance")
 	}
 	if o.publish == "" && !o.pageRows {
 		return o, nil

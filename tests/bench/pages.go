@@ -70,9 +70,12 @@ func cityScenarios() string {
 	return strings.Join(names, ",")
 }
 
-// otherDistanceScenarios returns the scenarios at a distance that are neither cityScenarios nor transactions.
+// otherDistanceScenarios returns the scenarios at a distance that are neither cityScenarios nor transactions, and have rows.
 func otherDistanceScenarios() string {
 	elsewhere := options{only: cityScenarios() + "," + transactionScenarioNames()}
+	for _, d := range distances {
+		elsewhere.only += "," + writeName(d.roundTrip)
+	}
 	var names []string
 	for _, s := range allDistanceScenarios() {
 		if !elsewhere.wants(s.name) {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
@@ -22,7 +23,7 @@ func (c *Cache) Barnabas() (string, error) {
 	return build.(func() (string, error))()
 }
 
-// builds has the build of the program for each Cache.Root. Each test opens a Cache of its own, and even a build with nothing to
+// builds has the build of each program, by its folder. Each test opens a Cache of its own, and even a build with nothing to
 // do takes about a second.
 var builds sync.Map
 
@@ -41,6 +42,22 @@ func (c *Cache) buildProgram() (string, error) {
 	out := filepath.Join(c.Root, "bin", "barnabas-tests") // not in the cache: other checkouts share that
 	_, err = c.runGo("build", "-trimpath", "-o", out, "./cmd/barnabas")
 	return out, err
+}
+
+// Program builds a helper of the tests, whose folder is given from the root of the repository, once in each process.
+func (c *Cache) Program(folder string) (string, error) {
+	build, _ := builds.LoadOrStore(filepath.Join(c.Root, folder), sync.OnceValues(func() (string, error) {
+		out := filepath.Join(c.Root, "bin", filepath.Base(folder)+"-tests")
+		_, err := c.runGo("build", "-o", out, "./"+folder)
+		return out, err
+	}))
+	return build.(func() (string, error))()
+}
+
+// SlowSyncs returns a value for BrokerOptions.Wrap, under which each sync takes longer by a delay.
+func (c *Cache) SlowSyncs(delay time.Duration) ([]string, error) {
+	program, err := c.Program("tests/internal/slowsync")
+	return []string{program, delay.String()}, err
 }
 
 // sourcesTemplate makes go list print the source files of each package of this module, one on each line.
