@@ -61,19 +61,28 @@ func TestFullDiskRecoversWithoutAnAppend(t *testing.T) {
 	})
 }
 
-// The controller demotes a broker from a share of 40%. The pauses between the probes must not dilute the share of a slow disk.
+// The controller demotes a broker from a share of 40%. The pauses between the probes must not dilute the share of a slow disk. The
+// sync time of an ordinary volume must not count at all, although each write waits for it.
 func TestProbeReportsTheShareOfASlowDisk(t *testing.T) {
 	const cycle, frozen = 1100 * time.Millisecond, time.Second
-	for name, delayAt := range map[string]func(sinceStart time.Duration) time.Duration{
-		"each write takes 600 ms":       func(time.Duration) time.Duration { return 600 * time.Millisecond },
-		"frozen for 1 s in every 1.1 s": func(sinceStart time.Duration) time.Duration { return max(0, frozen-sinceStart%cycle) },
+	always := func(d time.Duration) func(time.Duration) time.Duration {
+		return func(time.Duration) time.Duration { return d }
+	}
+	for name, tt := range map[string]struct {
+		delayAt func(sinceStart time.Duration) time.Duration
+		isSlow  bool
+	}{
+		"each write takes 2 ms":         {always(2 * time.Millisecond), false},
+		"each write takes 50 ms":        {always(50 * time.Millisecond), false},
+		"each write takes 600 ms":       {always(600 * time.Millisecond), true},
+		"frozen for 1 s in every 1.1 s": {func(sinceStart time.Duration) time.Duration { return max(0, frozen-sinceStart%cycle) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
 					if op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, probeName) {
-						time.Sleep(delayAt(time.Since(began)))
+						time.Sleep(tt.delayAt(time.Since(began)))
 					}
 					return nil
 				})
@@ -82,7 +91,8 @@ func TestProbeReportsTheShareOfASlowDisk(t *testing.T) {
 					o.Overdue, o.DelayWindow = 5*time.Second, 22*time.Second
 				})
 				time.Sleep(time.Minute)
-				if got := m.DiskProgress(); got.Delay < 40 || got.SlowDir != "/a" {
+				got := m.DiskProgress()
+				if (tt.isSlow && (got.Delay < 40 || got.SlowDir != "/a")) || (!tt.isSlow && got.Delay != 0) {
 					t.Errorf("the probes report %+v", got)
 				}
 			})

@@ -7,11 +7,13 @@ import (
 	"flag"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/barnabas-broker/barnabas/tests/internal/writer"
@@ -24,11 +26,41 @@ func TestNoFalseAlarm(t *testing.T) {
 	runCases(t, 1, []testCase{
 		{name: "busy-processes", run: withoutAlarm(runBusyProcesses)},
 		{name: "bulk-producers", options: cluster.Options{Config: map[string]string{"log.retention.check.interval.ms": "1000"}},
-			run: withoutAlarm(runBulkProducers)},
+			run: withoutAlarm(func(s *scene) { runBulkProducers(s, *durationFlag) })},
 		{name: "all-disks-slow", run: withoutAlarm(slowAllDisks)},
 		{name: "one-broker-far", options: cluster.Options{RoundTrip: 80 * time.Millisecond, FarNode: 3},
 			run: withoutAlarm(func(*scene) { time.Sleep(*durationFlag) })},
 		{name: "refill", run: withoutAlarm(refillRepeatedly)},
+	})
+}
+
+// TestSlowSyncsDemoteNoBroker gives nodes the sync times of ordinary volumes. Each write waits for them, but they are no fault.
+func TestSlowSyncsDemoteNoBroker(t *testing.T) {
+	const duration = 4 * session // twice the time after which a slow broker is demoted
+	wait := func(*scene) { time.Sleep(duration) }
+	newCase := func(name string, delay time.Duration, slowNodes []int32, strain func(*scene)) testCase {
+		configure := func(n *cluster.Node, options *peers.BrokerOptions) error {
+			if !slices.Contains(slowNodes, n.ID) {
+				return nil
+			}
+			wrap, err := peers.CacheFor(t).SlowSyncs(delay)
+			options.Wrap = append(options.Wrap, wrap...)
+			return err
+		}
+		options := cluster.Options{Configure: configure, Config: map[string]string{"log.retention.check.interval.ms": "1000"}}
+		return testCase{name: name, options: options, run: withoutAlarm(func(s *scene) {
+			began := time.Now()
+			strain(s)
+			if p99 := s.writer.P99(began); p99 < delay {
+				s.Errorf("the p99 of the writes is %v, so they have not waited for the syncs", p99)
+			}
+		})}
+	}
+	runCases(t, 1, []testCase{
+		newCase("one-node-2ms", 2*time.Millisecond, []int32{1}, wait),
+		newCase("one-node-50ms", 50*time.Millisecond, []int32{1}, wait),
+		newCase("all-nodes-50ms", 50*time.Millisecond, []int32{1, 2, 3}, wait),
+		newCase("one-node-50ms-bulk", 50*time.Millisecond, []int32{1}, func(s *scene) { runBulkProducers(s, duration) }),
 	})
 }
 
@@ -57,7 +89,7 @@ func runBusyProcesses(s *scene) {
 
 // runBulkProducers saturates each broker with requests of 16 KB. Half of its connections write with acks=1 to a partition without
 // followers, so they never wait. The others write with acks=all to a partition that all brokers have.
-func runBulkProducers(s *scene) {
+func runBulkProducers(s *scene, duration time.Duration) {
 	var loads []replay.Load
 	for _, n := range s.c.Nodes() {
 		for acks, replicas := range map[int16][]*cluster.Node{1: {n}, -1: append([]*cluster.Node{n}, s.brokersBut(n)...)} {
@@ -65,7 +97,7 @@ func runBulkProducers(s *scene) {
 			s.must(n.CreateTopic(topic, replicas))
 			s.must(keepLittle(n, topic))
 			loads = append(loads, replay.Load{Addr: n.Addr, Topic: topic, Acks: acks, Partitions: 1, Connections: 8, InFlight: 5,
-				Records: 16, RecordSize: 1024, Duration: *durationFlag})
+				Records: 16, RecordSize: 1024, Duration: duration})
 		}
 	}
 	errs := make([]error, len(loads))
