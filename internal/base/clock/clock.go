@@ -25,6 +25,13 @@ type Clock struct {
 	returned sync.Cond // signalled when running falls
 }
 
+// StartingAt returns a Clock that shows the time t now. It is for a test that opens old data, which would otherwise have expired.
+func StartingAt(t time.Time) *Clock {
+	c := &Clock{}
+	c.ahead.Store(int64(time.Until(t)))
+	return c
+}
+
 // Now returns the time.
 func (c *Clock) Now() time.Time {
 	if c == nil {

@@ -332,7 +332,7 @@ func (c *Cache) BarnabasOf(revision string) (string, error) {
 }
 
 // EarlierRevision is what the tests of upgrades install first. After a release it is the release's tag.
-const EarlierRevision = "12863f76b7612533afa7560f635675fde6d1c0da"
+const EarlierRevision = "b6c2d1b16ce142e4f56137828a59d2b852c95846"
 
 // ErrNoRevision says that a revision is not in this clone: it may be a shallow one.
 var ErrNoRevision = errors.New("this clone does not have the revision")
