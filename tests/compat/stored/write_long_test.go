@@ -155,8 +155,8 @@ func (w *writer) writeOlderRecords() {
 		w.produce(w.client(w.t, kgo.ProducerBatchCompression(codec)), "orders", 0, kgo.KeyStringRecord(fmt.Sprint("codec ", i), strings.Repeat("ab", 100)))
 	}
 	client := w.client(w.t)
-	w.produce(client, "orders", 1, &kgo.Record{Key: []byte{0xff, 0}, Value: []byte{}, Headers: []kgo.RecordHeader{{Key: "null"}, {Key: "b", Value: []byte{0xfe}}}},
-		&kgo.Record{Key: []byte("no value")})
+	headers := []kgo.RecordHeader{{Key: "null"}, {Key: "b", Value: []byte{0xfe}}}
+	w.produce(client, "orders", 1, &kgo.Record{Key: []byte{0xff, 0}, Value: []byte{}, Headers: headers}, &kgo.Record{Key: []byte("no value")})
 	w.produce(client, "customers", 0, kgo.KeyStringRecord("1", "\x00\x00\x00\x00\x01\x06Ada")) // with the schema of id 1
 	w.produce(client, "trimmed", 0, values("deleted", "kept")...)
 	w.produce(client, "drafts", 0, values("older draft")...)
