@@ -285,7 +285,9 @@ func TestClientsThatVanishInARebalanceLeaveNothing(t *testing.T) {
 	b := brokertest.Start(t, "group.min.session.timeout.ms=100", "offsets.topic.num.partitions=1")
 	bystander := fixture.Dial(t, b)
 	findGroup(bystander, "g")
-	joined(bystander, "g") // opens the files of the group's partition
+	member, generation := joined(bystander, "g")
+	// The assignment is written, which opens the files of the group's partition.
+	bystander.Call(&kmsg.SyncGroupRequest{Version: 3, Group: "g", MemberID: member, Generation: generation})
 	for _, tt := range []struct {
 		name   string
 		vanish func(group string)

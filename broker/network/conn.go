@@ -182,6 +182,7 @@ type Conn struct {
 	held              int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
 	hangUp            *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
 	closed            bool
+	inputEndedAt      time.Time   // zero unless the connection is half closed; see half_close.go
 	alarm             *time.Timer // fires when the wait of a request needs a check; nil until it is first set
 	alarmAt           time.Time   // zero while the alarm is not set
 }
@@ -265,9 +266,12 @@ func (c *Conn) serve() {
 			c.logger().Debug("connection ended", "err", err)
 		}
 	}
+	isHalfClosed := errors.Is(err, io.EOF) && c.beginHalfClose()
 	// After a failed login the connection must stay open for a delay, and authTimer closes it; see closeLater.
 	if !errors.Is(err, errClosingLater) {
-		c.close()
+		if !isHalfClosed {
+			c.close()
+		}
 		c.stopAuthTimer()
 	}
 	if c.frames != nil {
@@ -277,6 +281,9 @@ func (c *Conn) serve() {
 	c.releaseBuffers()
 	c.releaseReceiveShare()
 	c.releaseIncomingMemory()
+	if isHalfClosed {
+		c.finishHalfClose()
+	}
 	c.releaseMemoryAccount()
 }
 
@@ -434,8 +441,10 @@ func (c *Conn) closeOnBadFrame(err error) error {
 func (c *Conn) hasUnsentResponses() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.inFlight > 0 || c.unsent > 0
+	return !c.hasSentAllLocked()
 }
+
+func (c *Conn) hasSentAllLocked() bool { return c.inFlight == 0 && c.unsent == 0 }
 
 // discardInput reads and drops incoming bytes until the connection is closed. It is used after a request has decided to close
 // the connection, so that later requests are not started.

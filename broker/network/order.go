@@ -101,8 +101,8 @@ func (c *Conn) hasRequestsInFlight() bool {
 // awaitEarlierRequests sends the responses that are ready, and waits until no request is in flight.
 //
 // No goroutine reads the socket during this wait, so awaitEarlierRequests checks regularly whether the client has disconnected. If so, it
-// returns io.EOF. The connection then closes, which ends a waiting fetch and drops the requests that have not started. If the next request
-// is a Produce, the wait continues, because a producer with acks=0 may disconnect as soon as it has sent its records.
+// returns io.EOF. That ends a waiting fetch and drops the requests that have not started; see half_close.go. If the next request is a
+// Produce, the wait continues, because a producer with acks=0 may disconnect as soon as it has sent its records.
 func (c *Conn) awaitEarlierRequests(nextKey int16) error {
 	if err := c.flush(); err != nil {
 		return err

@@ -108,6 +108,9 @@ func (c *Conn) discardArrived(most int) (left int, over bool) {
 // isClosedByPeer reports whether the peer has closed or reset the connection, even if the socket still holds unread bytes.
 func isClosedByPeer(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLRDHUP) }
 
+// isReset reports whether the connection has failed, so that nothing can be sent either.
+func isReset(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLHUP) }
+
 // isReadable reports whether a read would return without waiting for the peer.
 func isReadable(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLIN) }
 

@@ -74,8 +74,10 @@ func (c *Conn) discardArrived(most int) (left int, over bool) {
 	return left, true
 }
 
-// isClosedByPeer returns false: Go's net package only notices a disconnect when it reads or writes.
+// isClosedByPeer and isReset return false: Go's net package only notices a disconnect when it reads or writes.
+
 func isClosedByPeer(*net.TCPConn) bool { return false }
+func isReset(*net.TCPConn) bool        { return false }
 
 // isReadable and isWritable return false: a connection that is in a read or a write counts as waiting for its client.
 

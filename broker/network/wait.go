@@ -33,7 +33,8 @@ type waitRules struct {
 	// later than Apache Kafka does.
 	isHold bool
 	// endsOnClose means that the wait ends when the connection closes, because only the client needs the result. Other waits go on, because
-	// their request has begun to change something.
+	// their request has begun to change something. If the connection is half closed, the client may still be there. The wait then gets
+	// checkInterval more, which is usually enough for a proof.
 	endsOnClose bool
 	// checkInterval is how often the connection checks whether other requests need the memory of the waiting request, and whether the
 	// client has disconnected. In both cases the wait ends. 0 means that there are no checks.
@@ -235,6 +236,11 @@ func (c *Conn) checkWaitLocked(r *Request, now time.Time) {
 	if w.reason == ForZooKeeper && hasPassed(w.deadline) && !hasClientLeft() {
 		w.deadline = now.Add(disconnectCheckInterval)
 	}
+	if !c.inputEndedAt.IsZero() && rulesOf[w.reason].endsOnClose {
+		if last := c.inputEndedAt.Add(rulesOf[w.reason].checkInterval); w.deadline.IsZero() || last.Before(w.deadline) {
+			w.deadline = last
+		}
+	}
 	w.isOver = hasPassed(w.deadline) || (c.closed && rulesOf[w.reason].endsOnClose)
 	if !w.isOver && hasPassed(w.checkAt) {
 		w.checkAt = now.Add(rulesOf[w.reason].checkInterval)
@@ -292,8 +298,8 @@ func (c *Conn) checkWaitsLocked() {
 	}
 }
 
-// IsAbandoned reports whether a response would no longer reach the client. Normally only the reading goroutine may call it. Another
-// goroutine may call it while the reading goroutine is blocked in a handler.
+// IsAbandoned reports whether the connection is closed, or the client has closed its side and so may be gone. Normally only the reading
+// goroutine may call it. Another goroutine may call it while the reading goroutine is blocked in a handler.
 func (c *Conn) IsAbandoned() bool { return c.isClosed() || c.hasClientDisconnected() }
 
 const (

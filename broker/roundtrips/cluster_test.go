@@ -44,6 +44,7 @@ type cluster struct {
 	names     int
 
 	isDiskFull [4]atomic.Bool
+	syncTime   [4]atomic.Int64                        // how long each sync of a file takes, as a time.Duration
 	rejections atomic.Int64                           // see watchVerifications
 	onRequest  atomic.Pointer[func(*network.Request)] // if set, it is called before a request is handled
 }
@@ -112,6 +113,9 @@ func (c *cluster) startNode(id int32) error {
 	disk := crashfs.WithFaults(crashfs.New(crashfs.PerMount), func(op crashfs.Op) error {
 		if op.Grows && c.isDiskFull[id].Load() {
 			return syscall.ENOSPC
+		}
+		if op.Kind == crashfs.Sync {
+			time.Sleep(time.Duration(c.syncTime[id].Load()))
 		}
 		return nil
 	})

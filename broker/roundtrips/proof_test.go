@@ -31,6 +31,13 @@ func (c *cluster) writeOne(broker int32, topic string) {
 	c.dial(broker).call(fixture.ProduceOf(topic, -1, fixture.RecordsOf(c.t, 1)))
 }
 
+// produceWithin returns a request that writes one record, with a timeout.
+func (c *cluster) produceWithin(timeout time.Duration, topic string, acks int16) *kmsg.ProduceRequest {
+	req := fixture.ProduceOf(topic, acks, fixture.RecordsOf(c.t, 1))
+	req.TimeoutMillis = int32(timeout.Milliseconds())
+	return req
+}
+
 // fetchAt asks for partition 0 of each topic.
 func fetchAt(offsets map[*metadata.Topic]int64) *kmsg.FetchRequest {
 	req := &kmsg.FetchRequest{Version: 11, ReplicaID: -1, SessionEpoch: -1, MinBytes: 1, MaxBytes: 1 << 20, MaxWaitMillis: 500}
