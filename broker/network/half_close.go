@@ -8,8 +8,10 @@ import "time"
 // in flight have their responses. Otherwise a Produce request would store its records, and its client would never learn that.
 
 // MaxHalfClosedWait is how long a connection waits for its requests in flight after the end of its input. The client chooses the
-// timeouts of its requests. Without this limit, a client that is long gone could occupy a socket for weeks.
-const MaxHalfClosedWait = 30 * time.Second
+// timeouts of its requests. Without this limit, a client that is long gone could occupy a socket for weeks. And during an outage,
+// clients give up and connect again all the time, so the limit must be short. It covers a slow sync, the timeout of an offset commit,
+// and the delay of a group's first rebalance.
+const MaxHalfClosedWait = 10 * time.Second
 
 // beginHalfClose is called when the input has ended. It reports whether the connection has to stay open for responses.
 func (c *Conn) beginHalfClose() bool {
