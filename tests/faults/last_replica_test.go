@@ -19,11 +19,13 @@ import (
 // follower has stopped cleanly before, with all records, so none may be lost (KIP-966).
 //
 // The leader syncs its log when the follower leaves. Its segment is cut in half as if the power had failed before that was done.
+// The topic has barnabas.durable=off, because the journal would otherwise restore the lost half.
 func cutLastReplica(r *run, _ *cluster.Node) (heal func() error, err error) {
 	const records = 100
 	ctx := context.Background()
 	topic := fmt.Sprint("last-replica-", r.counts["cutLastReplica"])
-	if _, err := r.c.Admin.CreateTopic(ctx, 1, 2, map[string]*string{"min.insync.replicas": new("2")}, topic); err != nil {
+	config := map[string]*string{"min.insync.replicas": new("2"), "barnabas.durable": new("off")}
+	if _, err := r.c.Admin.CreateTopic(ctx, 1, 2, config, topic); err != nil {
 		return nil, err
 	}
 	if err := r.produceOneByOne(topic, records); err != nil {

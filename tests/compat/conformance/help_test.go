@@ -234,6 +234,10 @@ func produceAcks(acks int16, topic string, partition int32, records []byte) *kms
 	return req
 }
 
+// awaitWrites waits until the end offset of partition 0 counts the records that were written with acks=0, which Barnabas has to sync
+// first. It does so by writing one more record, with acks=all.
+func (t *T) awaitWrites(topic string) { t.fill(topic, 0, records("last")) }
+
 // fill produces batches as a preparation.
 func (t *T) fill(topic string, partition int32, batches ...[]byte) {
 	t.quiet(func() {

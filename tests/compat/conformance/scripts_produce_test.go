@@ -51,6 +51,7 @@ var produceScripts = []script{
 		req.Topics[0].TopicID = id
 		t.on("a").send(req)
 		t.on("a").open()
+		t.awaitWrites(topic)
 		t.do(at(7, listOffsets(topic, 0, -1)))
 	}},
 	{"produce: acks 0 that fails closes", 0, 0, 0, func(t *T) {

@@ -410,6 +410,7 @@ var aclScripts = []script{
 		p.Acks = 0
 		c.send(at(9, p))
 		c.open()
+		t.awaitWrites(one)
 		t.do(at(7, listOffsets(one, 0, -1)))
 		t.do(at(7, listOffsets(two, 0, -1)))
 		t.revoke(user)

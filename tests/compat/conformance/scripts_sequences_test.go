@@ -191,6 +191,8 @@ var sequenceScripts = []script{
 				p.response()
 			}
 		}
+		t.on("a").open()
+		t.awaitWrites(topic)
 		t.do(at(7, listOffsets(topic, 0, -1)))
 		req := produceAcks(0, topic, 0, idempotent(pid, epoch, 3, "x")) // again
 		req.Topics[0].TopicID = id

@@ -61,7 +61,7 @@ func TestGrayFaults(t *testing.T) {
 		{name: "controller-restarts-silently", options: oneController, run: brokersFindController(true)},
 		{name: "controller-has-a-new-address", options: cluster.Options{Controllers: 1, VoterNames: true}, run: controllerHasNewAddress},
 		{name: "status-beside-a-closed-port", run: statusNamesBrokerThatClientsCannotReach},
-		{name: "longest-log-leads", options: oneController, run: longestLogLeads},
+		{name: "longest-log-leads", options: cluster.Options{Controllers: 1, Config: map[string]string{"barnabas.durable": "off"}}, run: longestLogLeads},
 		{name: "abandoned-requests-are-released", options: cluster.Options{Brokers: 1}, run: abandonedRequestsAreReleased},
 		{name: "data-disk-of-controller-hangs", options: separateMetadata, run: onlyDataDiskHangs(active)},
 		{name: "data-disk-of-voter-hangs", options: separateMetadata, run: onlyDataDiskHangs(other)},
@@ -262,7 +262,7 @@ func (s *scene) waitUntilInSync(topic string) {
 }
 
 // All brokers lose power at once, and return after their sessions have ended. Each keeps all records of another partition. So
-// the order in which they are fenced must not matter.
+// the order in which they are fenced must not matter. The brokers must not sync, or their journals would restore what the test removes.
 func longestLogLeads(s *scene) {
 	const topic, written, kept = "orders", 100, 40
 	brokers := s.c.Nodes()

@@ -71,6 +71,10 @@ func TestMirrorFaultsSample(t *testing.T) { testFaults(t, 25*time.Second, false)
 func testFaults(t *testing.T, duration time.Duration, cutsPower bool) {
 	options := cluster.Options{Brokers: 3, Controllers: 1, Faults: true, FileSystems: cutsPower, Config: map[string]string{
 		"broker.session.timeout.ms": "4000", "broker.heartbeat.interval.ms": "500", "auto.create.topics.enable": "false"}}
+	if cutsPower {
+		// If all records were synced, a cut would take nothing from a log, and would not show whether a promotion syncs by itself.
+		options.Config["barnabas.durable"] = "off"
+	}
 	if cluster.RanInNamespaces(t, options) {
 		return
 	}
