@@ -104,7 +104,7 @@ func (l *Log) mustSyncLocked(cfg *Config) bool {
 	if end-l.durableOffset.Load() < cfg.FlushMessages {
 		return false
 	}
-	l.location.Load().dir.flusher.syncSoon(l)
+	l.startSyncLocked()
 	return true
 }
 
@@ -389,6 +389,7 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 		return err
 	}
 	l.snapshotBytes += int64(len(batches))
+	l.placeJournalCursorLocked(s)
 	o.file.tail.Add(pos, batches)
 	o.tail.add(lastOffset+1, pos+int64(len(batches)))
 	// Publish the batches. Readers take no lock, and need a segment size and a log end offset that belong together. So endVersion is odd

@@ -147,6 +147,7 @@ func (m *Manager) RunRetention() {
 // RunRolledFlush syncs the segments that have been rolled. Normally the flushers do this in the background.
 func (m *Manager) RunRolledFlush() {
 	for _, d := range m.dirs {
+		d.syncer.runPending()
 		d.flusher.handlePendingRequests()
 	}
 }
@@ -169,7 +170,7 @@ func (m *Manager) RunUrgent() {
 	for _, d := range m.dirs {
 		d.retryUnfinishedLogs()
 		d.flusher.requeuePostponed()
-		d.journal.recycleFullFiles()
+		d.journal.startEmptying()
 		if m.cleaner != nil {
 			if err := m.cleaner.retryCheckpoint(d.path); err != nil {
 				d.warnRateLimited("write the cleaner's checkpoint", err)
@@ -292,7 +293,7 @@ func pruneMidSegmentSnapshots(p *producer.StateManager, segments segmentList) er
 // such a file back, the next start recognizes it by its name and removes it.
 func (m *Manager) RunDeletions() {
 	for _, d := range m.onlineDirs() {
-		if err := d.deletions.removeDue(m.opts.Now()); err != nil {
+		if err := d.removeDueFiles(m.opts.Now()); err != nil {
 			_ = d.fail("delete files", err)
 		}
 	}

@@ -76,9 +76,10 @@ func BenchmarkRead(b *testing.B) {
 
 // BenchmarkSharedSyncQueue puts a log into the queue of those whose writers wait for a sync.
 func BenchmarkSharedSyncQueue(b *testing.B) {
-	f, l := newFlusher(&dataDir{manager: new(Manager)}), new(Log)
+	s, l := newSyncer(&dataDir{manager: new(Manager)}), new(Log)
+	s.isCollecting = true // so no round begins
 	for b.Loop() {
-		f.requestSyncForWaiters(l)
-		f.syncs = f.syncs[:0]
+		s.enqueue(l)
+		s.queue = s.queue[:0]
 	}
 }

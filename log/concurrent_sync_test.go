@@ -39,7 +39,7 @@ func (f onceFailingFile) Sync() error {
 func TestSyncBesideFailedSyncAcknowledgesNothing(t *testing.T) {
 	disk := onceFailingFS{failed: &atomic.Bool{}}
 	l := testLog(t, testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = disk }), nil)
-	mustAppend(t, l, testBatch(t, 1, 100, 1))
+	mustAppend(t, l, testBatch(t, 1, journalMaxTailSize, 1)) // too large for the journal
 	disk.failed.Store(true)
 	if err := l.flushTo(1); err == nil { // its caller has not called fail yet
 		t.Fatal("the flush did not fail")

@@ -48,6 +48,7 @@ type dataDir struct {
 	highWatermarks *dirCheckpoint
 	progress       *progressFile
 	journal        *journal
+	syncer         *syncer
 	flusher        *flusher
 	deletions      deletionQueue
 	space          diskSpace
@@ -78,6 +79,7 @@ func newDataDir(m *Manager, path string) *dataDir {
 	d.highWatermarks = newDirCheckpoint(d, HighWatermarkCheckpointName, highWatermarkOf)
 	d.progress = newProgressFile(m.opts.FS, path)
 	d.journal = newJournal(d)
+	d.syncer = newSyncer(d)
 	d.flusher = newFlusher(d)
 	d.probe.delays.Window = m.opts.DelayWindow
 	return d

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -16,6 +17,7 @@ type deletion struct {
 	log           *Log   // the log that owns the file; its directory may be renamed before the removal
 	name          string // file name; "" means the whole directory of a deleted log
 	failureLogged bool   // a failure to remove it has been logged
+	lastFrame     uint64 // the newest frame of the journal at the time of the deletion; no later one has these batches
 }
 
 // deletionQueue holds the files of a data directory that are waiting for file.delete.delay.ms to pass. They have already been
@@ -31,13 +33,18 @@ func (d *deletionQueue) add(x deletion) {
 	d.waiting = append(d.waiting, x)
 }
 
+// scheduleDeletion queues a file of a log for removal after a delay, or the log's whole directory if name is "".
+func (d *dataDir) scheduleDeletion(l *Log, name string, delay time.Duration) {
+	d.deletions.add(deletion{due: d.manager.opts.Now().Add(delay), log: l, name: name, lastFrame: d.journal.sequence.Load()})
+}
+
 // scheduleRemoval queues a directory whose name ends in deleteSuffix, and that belongs to no open log.
 func (d *dataDir) scheduleRemoval(tp protocol.TopicPartition, name string) {
 	m := d.manager
 	l := m.newLog(tp, &logLocation{dir: d, name: name})
 	l.closed.Store(true)
 	l.segments.Store(&segmentList{newSegment(0, m.nowMs())})
-	d.deletions.add(deletion{due: m.opts.Now(), log: l})
+	d.scheduleDeletion(l, "", 0)
 }
 
 // nextDueTime returns the time at which the next file is due.
@@ -56,11 +63,10 @@ func (d *deletionQueue) nextDueTime() (time.Time, bool) {
 // deletionRetry is the delay before a failed removal is retried.
 const deletionRetry = time.Minute
 
-// removeDue removes the files that are due. It removes one at a time, because removing a large file keeps the file system busy
-// for a while. Files that cannot be removed are retried later. Only disk errors are returned.
-func (d *deletionQueue) removeDue(now time.Time) error {
+// takeDue removes the files that are due from the queue, and returns them.
+func (d *deletionQueue) takeDue(now time.Time) (due []deletion) {
 	d.mu.Lock()
-	var due []deletion
+	defer d.mu.Unlock()
 	d.waiting = slices.DeleteFunc(d.waiting, func(x deletion) bool {
 		if x.due.After(now) {
 			return false
@@ -68,7 +74,16 @@ func (d *deletionQueue) removeDue(now time.Time) error {
 		due = append(due, x)
 		return true
 	})
-	d.mu.Unlock()
+	return due
+}
+
+// removeDueFiles removes the files that are due, and the journal's copies of their batches. It removes one at a time, because removing a
+// large file keeps the file system busy for a while. Files that cannot be removed are retried later. Only disk errors are returned.
+func (d *dataDir) removeDueFiles(now time.Time) error {
+	due := d.deletions.takeDue(now)
+	if len(due) > 0 {
+		d.journal.erase(slices.MaxFunc(due, func(a, b deletion) int { return cmp.Compare(a.lastFrame, b.lastFrame) }).lastFrame)
+	}
 	for _, x := range due {
 		path := filepath.Join(x.log.Dir(), x.name)
 		var err error
@@ -87,7 +102,7 @@ func (d *deletionQueue) removeDue(now time.Time) error {
 			x.log.manager.opts.Logger.Warn("a file that is no longer needed cannot be removed, it is tried again every minute", "path", path, "err", err)
 		}
 		x.failureLogged, x.due = true, now.Add(deletionRetry)
-		d.add(x)
+		d.deletions.add(x)
 	}
 	return nil
 }

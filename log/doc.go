@@ -25,8 +25,8 @@
 // # Durability
 //
 // An append is the only operation that returns before its changes are on the disk. It returns when the batches are in the page
-// cache, and [Log.WaitDurable] waits for the disk. The side effects of an append do not wait for the disk either: index entries,
-// a roll, producer snapshots, leader epochs, and the rise of the recovery point and the high watermark. After a crash, recovery
+// cache, and [Log.WaitDurable] waits for the disk (syncer.go, journal.go). The side effects of an append do not wait either: index
+// entries, a roll, producer snapshots, leader epochs, and the rise of the recovery point and the high watermark. After a crash, recovery
 // rebuilds all of these from the batches.
 //
 // Every other operation returns only when all that it has changed or relies on is on the disk: a start, a creation, a flush, a truncation,

@@ -69,8 +69,8 @@ func TestWaitersForTruncatedRecordsFail(t *testing.T) {
 			return result
 		}
 		var results []chan error
-		for range 3 {
-			results = append(results, waits(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1))
+		for range 3 { // too large for the journal, so the log syncs its directory
+			results = append(results, waits(mustAppend(t, l, testBatch(t, 1, journalMaxTailSize, 1)).LastOffset+1))
 		}
 		<-held // the first sync is under way
 		if err := tt.cut(l); err != nil {

@@ -203,7 +203,7 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	current.mu.Lock()
 	current.raiseSyncedOffsetLocked(current.LogEndOffset())
 	current.mu.Unlock()
-	from.flusher.notifyWaiters(current, nil)
+	current.notifyWaiters(nil)
 	return future, m.closeAndRenameLogs(deleteSuffix, current)
 }
 

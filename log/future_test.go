@@ -158,8 +158,8 @@ func TestWaitersForTheDiskGoAlongWithAMove(t *testing.T) {
 	}
 	results := make(chan error, 10)
 	onDurable := func(err error) { results <- err }
-	for range 3 {
-		l.WaitDurable(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1, onDurable)
+	for range 3 { // too large for the journal, so the log syncs its own files
+		l.WaitDurable(mustAppend(t, l, testBatch(t, 1, journalMaxTailSize, 1)).LastOffset+1, onDurable)
 	}
 	<-held.held
 	future, err := m.CreateFuture(testPartition, dirs[1])

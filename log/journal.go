@@ -2,335 +2,192 @@ package log
 
 import (
 	"cmp"
-	"context"
-	"encoding/binary"
-	"fmt"
-	"hash/crc32"
-	"maps"
-	"math"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 
-	"github.com/barnabas-broker/barnabas/log/internal/vfs"
-	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 )
 
-// journal is a write-ahead log that all logs of a data directory share, so that one sync makes the batches of many logs
-// durable. Without it, a producer that waits for durability would need a separate sync for each log that it wrote to.
-// Instead, the unsynced batches of all logs with pending [Log.WaitDurable] calls are copied into the journal, which is
-// synced once. After a power cut, startup copies the batches that the logs have lost back from the journal, see
-// [logLoad.restoreFromJournal]. Apache Kafka ignores the journal's files.
+// journal is a write-ahead log that all logs of a data directory share, so that one sync makes the batches of many logs durable. The
+// [syncer] copies the unsynced batches of all waiting logs into one frame of the journal, and syncs that frame. After a power cut, a start
+// copies the batches that the logs have lost back from the journal, see [logLoad.restoreFromJournal].
 //
-// The journal has several files and writes to one at a time. When that file is full, it is emptied: the logs that have
-// records in it are synced, and the file becomes free for reuse. The blocks of a reused file are already allocated, so a
-// sync has to write only the records.
+// A sync of the journal is also cheaper than that of a single log. A log grows, so its sync has to wait until the file system has recorded
+// the new size and the new blocks. The files of the journal are filled with zeros before their first use, and are then only overwritten,
+// with direct I/O if the file system has it.
 //
-// A file begins with a header of [journalHeaderSize] bytes: magic, generation, salt, and the CRC-32C of these three. The
-// generation is a counter that gives the order in which the files are read. The salt is a random number that changes with
-// each reuse of the file. The header is followed by records, and reading stops at the first invalid one. Each record holds
-// batches of one log (the columns are position, field and size in bytes):
+// The journal has several files and writes to one at a time. A file goes through these states:
 //
-//	0 CRC-32C     4   covers the salt and the rest of the record, so records from an earlier use of the file are invalid
-//	4 length      4   size of the batches in bytes
-//	8 partition   4   its highest bit is set if all earlier records of the log are void, see [journal.voidLogRecords]
-//	12 topic id  16
-//	28 offset     8   everything below this offset was already durable, in the log's own files or in earlier records
-//	36 batches        the log's batches, starting at that offset
+//  1. Free: it has a header, and no valid frame.
+//  2. Current: frames are added.
+//  3. Full: it waits until its logs are synced. It then gets a new salt and is free again, or it is removed.
 //
-// A file goes through these states: current (records are added), full, emptying (its logs are synced, then its header is
-// erased and synced), free, and current again under a new generation. A start finds all files full.
+// A start finds all files full, and removes them. journal_format.go has the bytes, and journal_files.go creates and empties the files.
 //
 // Invariant: a file is not emptied before the older files whose records it voids. They would be valid again.
 //
 // Invariant: if a log's durableOffset is above its syncedOffset, the journal has all batches in between.
 type journal struct {
-	dir      *dataDir
-	fileSize int64
+	dir         *dataDir
+	maxFileSize int64
+	sequence    atomic.Uint64 // of the newest frame; raised with mu held
+	lastName    atomic.Int64  // the files are named by numbers
+	buffers     freelist.List[[]byte]
 
-	// mu is held while the journal is synced. It may be locked while a log's mu is held, but not the other way round.
-	mu         sync.Mutex
-	files      []*journalFile
-	current    *journalFile // nil until something is written
-	generation uint64       // generation of the newest file
-	closed     bool
-	buf        []byte
+	// mu is not held while a frame is written or synced. It may be locked while a log's mu is held, but not the other way round.
+	mu          sync.Mutex
+	files       []*journalFile // in the order of their present use, oldest first
+	current     *journalFile   // nil until something is written
+	spareSize   int64          // size of the next file that is prepared in the background
+	isPreparing bool           // a goroutine prepares such a file
+	isEmptying  bool           // a goroutine empties the full files
+	closed      bool
 }
 
-// journalFile is one file of the journal.
+// journalFile is one file of the journal. The fields from salt on are guarded by journal.mu.
 type journalFile struct {
-	name       string
-	file       File // nil until this process first writes to the file
-	generation uint64
-	salt       uint64 // random; changes each time the file is reused
-	size       int64
+	path      string
+	capacity  int64 // the file is full at this size; its last frame may end beyond it
+	flag      int   // the flag with which it is opened: platform.DirectIO or 0
+	blockSize int
+
+	salt       uint64
+	size       int64               // where the next frame begins
+	newest     *journalFrame       // the last frame of the present use, which may still be under way; nil if there is none
+	firstFrame uint64              // sequence of the first frame of any use; 0 if the file has never held a record
+	handles    []File              // open, and not used by a frame now
 	logs       map[journalKey]bool // the logs whose records in this file may still be needed
 	voidedBy   []*journalFile      // newer files that void records in this one; they must not be emptied first
-	isFull     bool                // the file accepts no more records and is waiting to be emptied
-	isOld      bool                // an earlier process wrote the file
-	isEmptying bool
-	isFree     bool // the file holds no needed records and can be reused
-	isNamed    bool // the file's directory entry has been synced
-}
-
-// journalKey identifies a log by topic id and partition. The topic name would not do, because a deleted topic can be created
-// again under the same name.
-type journalKey struct {
-	topicID   protocol.UUID
-	partition int32
-}
-
-// journalRecord is one record of the journal: consecutive batches of one log, starting at offset.
-type journalRecord struct {
-	offset  int64
-	batches []byte
+	isFree     bool
+	isFull     bool
+	isOld      bool // an earlier process wrote the file
+	isReusable bool // otherwise the file is removed when it is emptied
 }
 
 const (
-	journalPrefix     = ".barnabas-journal-"
-	journalMagic      = "BNJOUR01"
-	journalHeaderSize = 28
-	journalRecordSize = 36 // size of a record without its batches
-	journalForgets    = 1 << 31
+	// JournalDirName is the subdirectory of a data directory that holds the journal. Apache Kafka cannot apply a journal, and would serve logs
+	// that lack acknowledged records. But it refuses to start if it finds a directory that is not named like a partition, and its error
+	// message shows this name.
+	JournalDirName = journalPrefix + "unapplied"
+	// The files of version 1 lie in the data directory itself. Their names are this prefix and a number.
+	journalPrefix = ".barnabas-journal-"
 
-	// A file is full at this size. Two files suffice unless the disk is slow.
-	journalFileSize = 16 << 20
-	journalMaxFiles = 4
-
-	// If a log has more unsynced bytes than this, syncing its own file is cheaper than writing them to the journal as well.
-	journalMaxBytes = 64 << 10
-	journalMaxRound = 4 << 20 // limit for all logs together in one journal write
+	// The first file is small, so that a quiet broker needs little space. Two files suffice unless the disk is slow.
+	journalMinFileSize = 1 << 20
+	journalMaxFileSize = 16 << 20
+	journalMaxFiles    = 4
 )
 
 func newJournal(d *dataDir) *journal {
-	return &journal{dir: d, fileSize: cmp.Or(d.manager.opts.journalFileSize, journalFileSize)}
+	return &journal{dir: d, maxFileSize: cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize)}
 }
 
 func (j *journal) fs() FS { return j.dir.manager.opts.FS }
 
+func (j *journal) path() string { return filepath.Join(j.dir.path, JournalDirName) }
+
 func journalKeyOf(l *Log) journalKey { return journalKey{l.TopicID(), l.partition.Partition} }
 
-// writableFileLocked returns the file to write to. It returns nil if all files are full and still waiting for their logs to be
-// synced. If the argument must is true, it uses an extra file in that case. While the other files are full, only callers
-// that pass true may write to the extra file.
-func (j *journal) writableFileLocked(must bool) (*journalFile, error) {
+// writableFileLocked returns the file to write to. It returns nil if all files are full and still wait for their logs to be synced.
+func (j *journal) writableFileLocked() (*journalFile, error) {
 	inUse := 0
 	for _, f := range j.files {
 		if !f.isFree {
 			inUse++
 		}
 	}
-	if j.closed || (inUse > journalMaxFiles && !must) {
+	// There is one file too many if voidLogRecords has found all files full. That file is only for such records.
+	if j.closed || inUse > journalMaxFiles {
 		return nil, nil
 	}
-	if j.current != nil && j.current.size < j.fileSize {
+	if j.current != nil && j.current.size < j.current.capacity {
 		return j.current, nil
 	}
-	if j.current != nil {
-		j.current.isFull, j.current = true, nil
+	j.markFullLocked(j.current)
+	if inUse == journalMaxFiles {
+		return nil, nil
 	}
-	var next *journalFile
-	for _, f := range j.files {
-		if f.isFree {
-			next = f
-		}
-	}
-	if next == nil {
-		if inUse >= journalMaxFiles && !must {
-			return nil, nil
-		}
-		next = &journalFile{name: j.unusedFileName()}
-	}
-	if err := j.beginGenerationLocked(next); err != nil {
-		next.isFree = true // the file holds no needed records
+	return j.beginFileLocked()
+}
+
+// beginFileLocked makes a free file the current one. If there is none, it creates a small one, because writers are waiting.
+func (j *journal) beginFileLocked() (f *journalFile, err error) {
+	if i := slices.IndexFunc(j.files, func(f *journalFile) bool { return f.isFree }); i >= 0 {
+		f = j.files[i]
+		j.files = slices.Delete(j.files, i, i+1)
+	} else if f, err = j.createFile(journalMinFileSize); err != nil {
 		return nil, err
 	}
-	return next, nil
+	f.isFree, f.size, f.logs = false, int64(f.blockSize), map[journalKey]bool{}
+	j.files, j.current = append(j.files, f), f
+	return f, nil
 }
 
-func (j *journal) unusedFileName() string {
-	for n := 0; ; n++ {
-		name := fmt.Sprint(journalPrefix, n)
-		if !slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.name == name }) {
-			return name
-		}
-	}
-}
-
-// beginGenerationLocked makes a file the current one, under a new generation.
-func (j *journal) beginGenerationLocked(f *journalFile) error {
-	if err := j.openFile(f); err != nil {
-		return err
-	}
-	if !slices.Contains(j.files, f) {
-		j.files = append(j.files, f)
-	}
-	j.generation++
-	f.generation = j.generation
-	f.size = journalHeaderSize
-	f.isFree = false
-	f.logs = map[journalKey]bool{}
-	f.salt = uint64(j.dir.manager.opts.Rand(math.MaxInt64))
-	header := binary.BigEndian.AppendUint64([]byte(journalMagic), f.generation)
-	header = binary.BigEndian.AppendUint64(header, f.salt)
-	header = binary.BigEndian.AppendUint32(header, crc32.Checksum(header, progressTable))
-	if _, err := f.file.WriteAt(header, 0); err != nil {
-		return err
-	}
-	if err := vfs.SyncFile(f.file); err != nil {
-		return err
-	}
-	if !f.isNamed {
-		if err := j.fs().SyncDir(j.dir.path); err != nil {
-			return err
-		}
-		f.isNamed = true
-	}
-	j.current = f
-	return nil
-}
-
-func (j *journal) openFile(f *journalFile) error {
-	if f.file != nil {
-		return nil
-	}
-	file, err := j.fs().OpenFile(filepath.Join(j.dir.path, f.name), os.O_RDWR|os.O_CREATE, 0o644)
-	if err == nil {
-		f.file = file
-	}
-	return err
-}
-
-// recycleFullFiles empties all full files, oldest first. It waits for the files of an earlier process, so that a start returns
-// with an empty journal, and leaves the others to the background. If emptying a file fails, the next call retries it.
-func (j *journal) recycleFullFiles() {
-	var full []*journalFile
-	j.mu.Lock()
-	for _, f := range j.files {
-		if f.isFull && !f.isEmptying && !j.closed {
-			f.isEmptying = true
-			full = append(full, f)
-		}
-	}
-	j.mu.Unlock()
-	for _, f := range full {
-		if m := j.dir.manager; m.opts.NoBackground || f.isOld {
-			j.recycleFullFile(f)
-		} else {
-			m.wg.Go(func() { j.recycleFullFile(f) })
-		}
-	}
-}
-
-// recycleFullFile syncs the logs that have records in a full file, so that the file can be reused.
-func (j *journal) recycleFullFile(f *journalFile) {
-	j.mu.Lock()
-	if slices.ContainsFunc(j.files, func(older *journalFile) bool { return slices.Contains(older.voidedBy, f) }) {
-		f.isEmptying = false
-		j.mu.Unlock()
+// markFullLocked ends the use of a file, which may be nil.
+func (j *journal) markFullLocked(f *journalFile) {
+	if f == nil {
 		return
 	}
-	named := maps.Clone(f.logs)
-	j.mu.Unlock()
-	logs := slices.DeleteFunc(j.dir.logs(), func(l *Log) bool { return !named[journalKeyOf(l)] })
-	var err error
-	if f.isOld {
-		err = j.dir.unloadedLogError(named)
-	}
-	if err == nil {
-		err = j.syncAll(logs)
-	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	f.isEmptying = false
-	if err == nil && !j.closed {
-		// Erase the header, so that startup ignores the file. A later truncation of one of its logs then does not have to
-		// void the records in it.
-		err = j.openFile(f)
-		if err == nil {
-			_, err = f.file.WriteAt(make([]byte, journalHeaderSize), 0)
-		}
-		if err == nil {
-			err = vfs.SyncFile(f.file)
-		}
-		if err == nil {
-			f.isFree = true
-			f.isFull = false
-			f.isOld = false
-			f.logs = nil
-			f.voidedBy = nil
-		}
-	}
-	if err != nil {
-		j.dir.warnRateLimited("empty a file of the journal", err)
+	f.isFree, f.isFull = false, true
+	if j.current == f {
+		j.current = nil
 	}
 }
 
-func (j *journal) syncAll(logs []*Log) error {
-	return j.dir.manager.inParallel(context.Background(), logs, func(l *Log) error {
-		if err := l.syncBatches(); err != nil {
-			return l.fail("sync", err)
-		}
-		return nil
-	})
-}
-
-// unloadedLogError returns the load error of a log that could not be loaded and may be in the given set, or nil if there is no such
-// log. A journal file with records of such a log must be kept, because the next startup may be able to load the log and will
-// need them.
-func (d *dataDir) unloadedLogError(named map[journalKey]bool) error {
-	d.manager.mu.RLock()
-	defer d.manager.mu.RUnlock()
-	for tp, failure := range d.manager.broken {
-		if failure.Dir != d.path || failure.log == nil {
-			continue
-		}
-		for key := range named { // compare only partition numbers, because the log's topic id may be unreadable
-			if key.partition == tp.Partition {
-				return failure
-			}
-		}
-	}
-	return nil
-}
-
-// voidLogRecords voids all journal records of a log, so that startup does not restore them. It is called before the log is truncated
+// voidLogRecords voids all journal records of a log, so that a start does not restore them. It is called before the log is truncated
 // or leaves the directory. The caller holds the log's mu and has set Log.truncating. If the log keeps batches that are
 // durable only in the journal, the caller must sync them first.
 func (j *journal) voidLogRecords(l *Log) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
 	key := journalKeyOf(l)
-	if !j.hasLiveRecordsLocked(key) {
-		return nil
-	}
-	f := j.current
-	if f == nil {
-		var err error
-		if f, err = j.writableFileLocked(true); err != nil {
-			return err
-		} else if f == nil {
-			return ErrClosed
-		}
-	}
-	j.buf = append(j.buf[:0], make([]byte, journalRecordSize)...)
-	sealJournalRecord(j.buf, f.salt, key, 0, true)
-	if err := j.appendLocked(f); err != nil {
+	frame, err := j.reserveVoid(key)
+	if frame == nil {
 		return err
 	}
-	j.noteVoid(key, f)
+	if err := j.commit(frame); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.forgetLocked(key)
 	return nil
 }
 
-// noteVoid records that all earlier records of a log have been voided. The last argument is the file that holds the voiding
-// record.
-func (j *journal) noteVoid(key journalKey, by *journalFile) {
+// reserveVoid returns a frame that voids the records of a log, or nil if the log has none.
+func (j *journal) reserveVoid(key journalKey) (frame *journalFrame, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if !j.hasLiveRecordsLocked(key) {
+		return nil, nil
+	}
+	if j.closed {
+		return nil, ErrClosed
+	}
+	// A truncation cannot wait until a file has been emptied, because that needs the log's mu. So it ignores the limits on the journal's size.
+	f := j.current
+	if f == nil {
+		if f, err = j.beginFileLocked(); err != nil {
+			return nil, err
+		}
+	}
+	// A start may find the frame even if its sync fails. So the order in which the files are emptied is fixed now.
+	j.orderBeforeLocked(key, f)
+	return j.reserveLocked(f, appendJournalRecordHeader(j.newFrameBuffer(journalRecordSize), journalRecord{key: key, voids: true}, 0))
+}
+
+// orderBeforeLocked makes sure that the files with records of a log are emptied before the file that voids these records.
+func (j *journal) orderBeforeLocked(key journalKey, by *journalFile) {
 	for _, f := range j.files {
 		if f.logs[key] && f != by && !slices.Contains(f.voidedBy, by) {
 			f.voidedBy = append(f.voidedBy, by)
 		}
+	}
+}
+
+// forgetLocked notes that all earlier records of a log are void.
+func (j *journal) forgetLocked(key journalKey) {
+	for _, f := range j.files {
 		delete(f.logs, key)
 	}
 }
@@ -346,31 +203,23 @@ func (j *journal) hasLiveRecordsLocked(key journalKey) bool {
 	return slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.logs[key] })
 }
 
-// sortFiles puts the oldest file first.
-func (j *journal) sortFiles() {
-	slices.SortFunc(j.files, func(a, b *journalFile) int { return cmp.Compare(a.generation, b.generation) })
-}
-
-// close closes the files, and removes them after a clean shutdown.
+// close closes the files. After a clean shutdown, it also removes them and their directory.
 func (j *journal) close(remove bool) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.closed = true
-	var err error
-	j.sortFiles() // remove the oldest first, or a crash could leave voided records without the record that voids them
 	for _, f := range j.files {
-		if f.file != nil {
-			_ = f.file.Close() // durability rests on the syncs alone
-			f.file = nil
-		}
-		if remove && err == nil {
-			err = removeIfExists(j.fs(), filepath.Join(j.dir.path, f.name))
-			if err == nil && len(f.voidedBy) > 0 {
-				err = j.fs().SyncDir(j.dir.path)
-			}
-		}
+		f.closeHandles()
 	}
-	return err
+	if !remove {
+		return nil
+	}
+	// Remove the oldest first, or a crash could leave voided records without the record that voids them.
+	for len(j.files) > 0 {
+		if err := j.removeFile(j.files[0]); err != nil {
+			return err
+		}
+		j.files = j.files[1:]
+	}
+	return j.removeDir()
 }
-
-func isJournal(name string) bool { return strings.HasPrefix(name, journalPrefix) }

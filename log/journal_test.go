@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -165,27 +166,28 @@ func TestCleanShutdownRemovesTheJournal(t *testing.T) {
 	for range 3 {
 		appendDurably(t, logs[0])
 	}
-	journals := func() (names []string) {
-		entries, err := fsys.ReadDir("/d")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, e := range entries {
-			if isJournal(e.Name()) {
-				names = append(names, e.Name())
-			}
-		}
-		return names
-	}
-	if len(journals()) != 1 {
-		t.Errorf("files of the journal: %q", journals())
+	if files := journalFiles(t, fsys, "/d"); len(files) != 1 {
+		t.Errorf("files of the journal: %q", files)
 	}
 	if err := m.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if len(journals()) != 0 {
-		t.Errorf("a clean stop leaves %q", journals())
+	if _, err := fsys.Stat("/d/" + JournalDirName); !isNotExist(err) {
+		t.Errorf("a clean stop leaves the directory of the journal: %v", err)
 	}
+}
+
+// journalFiles returns the paths of the journal's files in a data directory.
+func journalFiles(t *testing.T, fsys FS, dir string) (paths []string) {
+	t.Helper()
+	entries, err := fsys.ReadDir(filepath.Join(dir, JournalDirName))
+	if err != nil && !isNotExist(err) {
+		t.Fatal(err)
+	}
+	for _, e := range entries {
+		paths = append(paths, filepath.Join(dir, JournalDirName, e.Name()))
+	}
+	return paths
 }
 
 // A truncation and a deletion write to the journal. They must not wait until one of its files has been emptied, which
@@ -194,12 +196,10 @@ func TestLogsLeaveTheJournalWhileItIsFull(t *testing.T) {
 	fsys := newFaultyFS()
 	m, logs := openPartitions(t, fsys, 2, func(o *ManagerOptions) { o.NoBackground, o.BootID, o.journalFileSize = true, "1", 1 })
 	j := m.dirs[0].journal
+	j.isEmptying = true // and so it stays
 	for range 2 * journalMaxFiles {
 		for _, l := range logs {
 			appendDurably(t, l)
-		}
-		for _, f := range j.files {
-			f.isEmptying = true // and so it stays
 		}
 	}
 	if cut, err := truncateTo(logs[0], 3); !cut || err != nil {
@@ -244,11 +244,9 @@ func TestFullDiskAddsNoFilesToTheJournal(t *testing.T) {
 	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.BootID, o.journalFileSize = true, "1", 1 })
 	defer kill(m)
 	j := m.dirs[0].journal
+	j.isEmptying = true // and so it stays
 	for range 2 * journalMaxFiles {
 		appendDurably(t, logs[0])
-		for _, f := range j.files {
-			f.isEmptying = true
-		}
 	}
 	fsys.failAfter(1, 0, syscall.ENOSPC)
 	for range 10 {

@@ -11,6 +11,16 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+// syncInOneRound makes logs of one directory durable by one frame. Their manager has no background.
+func syncInOneRound(logs []*Log) {
+	for _, l := range logs {
+		l.mu.Lock()
+		l.startSyncLocked()
+		l.mu.Unlock()
+	}
+	logs[0].location.Load().dir.syncer.runPending()
+}
+
 // Files of the journal are emptied in any order. The record that makes those of an older file void must outlast them.
 func TestTruncatedRecordsStayVoidWhileAnOlderFileIsLeft(t *testing.T) {
 	for _, restart := range []bool{false, true} {
@@ -18,12 +28,11 @@ func TestTruncatedRecordsStayVoidWhileAnOlderFileIsLeft(t *testing.T) {
 		options := func(o *ManagerOptions) { o.NoBackground, o.BootID, o.journalFileSize = true, "1", 1 }
 		m, logs := openPartitions(t, fsys, 3, options)
 		for _, l := range logs {
-			appendDurably(t, l) // syncs the log's own files
+			appendDurably(t, l)
 		}
-		j := m.dirs[0].journal
 		mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
 		mustAppend(t, logs[1], testBatch(t, 1, 100, 1))
-		j.write(logs[:2])
+		syncInOneRound(logs[:2])
 		logs[1].takeOffline(&StorageError{Err: syscall.EPERM}) // so the first file cannot be emptied
 		appendDurably(t, logs[2])
 		if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
@@ -53,10 +62,11 @@ func TestTruncatedRecordsStayVoidAfterFailedSyncOfJournal(t *testing.T) {
 	for _, l := range []*Log{logs[0], logs[1], logs[1]} {
 		appendDurably(t, l)
 	}
-	m.dirs[0].journal.current.isEmptying = true // and so it stays
+	m.dirs[0].journal.isEmptying = true // and so it stays
 	mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
 	fsys.failAfter(2, 1, syscall.EIO)
-	if done, _ := m.dirs[0].journal.write(logs[:1]); len(done) > 0 || !fsys.repair() {
+	syncInOneRound(logs[:1])
+	if !fsys.repair() || m.dirs[0].journal.current != nil {
 		t.Fatal("the sync did not fail")
 	}
 	if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
@@ -106,13 +116,14 @@ func TestTruncatedRecordsStayVoidAfterUnfinishedShutdown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, l := range []*Log{l, other, other, l} { // the first two sync their own files
+	mustAppend(t, l, testBatch(t, 1, 100, 1))
+	for _, l := range []*Log{other, l} {
 		appendDurably(t, l)
 	}
+	j.isEmptying = true // and so it stays
 	older := j.current
-	older.isEmptying = true // and so it stays
 	appendDurably(t, other)
-	if older != j.files[1] || j.current != j.files[0] {
+	if filepath.Base(older.path) != "2" || filepath.Base(j.current.path) != "1" {
 		t.Fatal("the first file is not used again")
 	}
 	if cut, err := truncateTo(l, 1); !cut || err != nil {
@@ -120,7 +131,7 @@ func TestTruncatedRecordsStayVoidAfterUnfinishedShutdown(t *testing.T) {
 	}
 	first := ""
 	fsys.set(func(op, name string) error {
-		if op != "remove" || !isJournal(filepath.Base(name)) {
+		if op != "remove" || filepath.Base(filepath.Dir(name)) != JournalDirName {
 			return nil
 		}
 		if first = cmp.Or(first, name); name != first {
@@ -169,10 +180,10 @@ func TestTruncatedRecordsStayVoidAfterKillAndPowerCut(t *testing.T) {
 	}
 }
 
-// A process can be killed when it has erased the header of the newest file and not synced that. The next one begins with
-// lower generations. If a power cut brought the header back, an old truncation would make the new records void.
+// A process can be killed when it has replaced the header of the newest file and not synced that. The next one begins with
+// lower sequences. If a power cut brought the header back, an old truncation would make the new records void.
 func TestOldTruncationDoesNotVoidNewRecords(t *testing.T) {
-	fsys := &hookFS{faultyFS: newFaultyFS()}
+	fsys := newFaultyFS()
 	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.BootID, o.journalFileSize = true, "1", 1 })
 	for range 5 {
 		appendDurably(t, logs[0])
@@ -180,16 +191,10 @@ func TestOldTruncationDoesNotVoidNewRecords(t *testing.T) {
 	if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
 		t.Fatal(cut, err)
 	}
-	newest := "/d/" + m.dirs[0].journal.current.name
+	newest := m.dirs[0].journal.current.path
 	kill(m)
 	file, _ := fsys.OpenFile(newest, os.O_RDWR, 0)
 	file.WriteAt(make([]byte, journalHeaderSize), 0)
-	fsys.beforeOpen = func(name string, flag int) error {
-		if name == newest && flag&os.O_CREATE != 0 {
-			return syscall.EMFILE // so the file is not emptied yet
-		}
-		return nil
-	}
 	m, logs = openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" })
 	for range 3 {
 		appendDurably(t, logs[0])

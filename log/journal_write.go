@@ -1,156 +1,207 @@
 package log
 
 import (
-	"encoding/binary"
-	"hash/crc32"
+	"errors"
+	"os"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-// journalTail describes the batches at the end of a log that are not durable yet and are to be copied to the [journal].
+// journalCursor is the place in a log at which its next record in the [journal] begins. The zero value means that the place is unknown, so
+// the log has to sync its own files.
+//
+// Invariant: each batch below offset is durable, or is in a frame that is under way.
+type journalCursor struct {
+	segment     *segment
+	offset, pos int64
+}
+
+// journalTail describes the batches at the end of a log that go into one record of the journal.
 type journalTail struct {
 	log         *Log
 	truncations uint32
-	segment     *segment
-	from, end   int64 // first offset and end offset of the batches
-	pos, size   int64 // the corresponding positions in the segment's file
+	from, to    journalCursor
 }
 
-// journalTail returns the part of the log that is not durable yet. ok is false if the journal cannot be used for it, in
-// which case the log has to sync its own files.
-func (l *Log) journalTail() (t journalTail, ok bool) {
+func (t *journalTail) size() int64 { return t.to.pos - t.from.pos }
+
+// If a log has more unsynced bytes than this, to sync its own file is cheaper than to write them to the journal as well.
+const journalMaxTailSize = 256 << 10
+
+// takeJournalTailLocked returns the batches of the log that no frame has yet, and moves the log's cursor behind them. ok is false if the
+// journal cannot be used for them.
+func (l *Log) takeJournalTailLocked() (t journalTail, ok bool) {
+	s := l.segments.Load().active()
+	t = journalTail{log: l, truncations: l.truncations.Load(), from: l.journaled, to: journalCursor{s, l.logEndOffset.Load(), s.size.Load()}}
+	// A start finds the log by its topic id, and restores batches only into segments whose files it finds.
+	isRestorable := !l.TopicID().IsZero() && !l.IsFuture() && !l.needsDirSync()
+	if !isRestorable || t.from.segment != s || t.size() > journalMaxTailSize || l.Err() != nil {
+		return t, false
+	}
+	l.journaled = t.to
+	return t, true
+}
+
+// placeJournalCursorLocked is called before an append to s. If the log's own files hold all earlier batches durably, it puts the cursor at the
+// new batches. Otherwise the first write to each log after a start or a creation would need a sync of its own.
+func (l *Log) placeJournalCursorLocked(s *segment) {
+	end, pos := l.logEndOffset.Load(), s.size.Load()
+	// A start restores a record only if the segment ends at the record's offset. That is not so if there is a gap before the new batches.
+	endsThere := l.missing == 0 && (pos > 0 || s.baseOffset == end)
+	if endsThere && l.syncedOffset.Load() == end {
+		l.journaled = journalCursor{s, end, pos}
+	}
+}
+
+// endJournaling raises the log's durable offset if the tail has been written and synced. If it has not, the log syncs its own files next.
+// The tails of a log end in the order in which they were taken.
+func (l *Log) endJournaling(t *journalTail, isWritten bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := l.segments.Load().active()
-	t = journalTail{log: l, truncations: l.truncations.Load(), segment: s, from: l.durableOffset.Load(),
-		end: l.logEndOffset.Load(), pos: l.durablePos, size: s.size.Load()}
-	ok = l.durableIn == s && t.size-t.pos <= journalMaxBytes && !l.needsDirSync() &&
-		l.Err() == nil && !l.IsFuture() && !l.TopicID().IsZero()
-	return t, ok
+	// If the frame with the log's previous tail has failed, this tail follows a gap, and a start could not restore it.
+	followsDurable := t.from.offset <= l.durableOffset.Load()
+	if isWritten && followsDurable && !t.isOutdated() {
+		l.durableOffset.Store(max(l.durableOffset.Load(), t.to.offset))
+	} else {
+		l.journaled = journalCursor{}
+	}
 }
 
-// write makes the newest batches of the given logs durable by copying them to the journal. It returns the logs that are now
-// durable (done) and the logs that have to sync their own files instead (left).
-func (j *journal) write(logs []*Log) (done, left []*Log) {
-	var tails []journalTail
+// isOutdated reports whether the log may have been truncated or retired since the tail was taken.
+func (t *journalTail) isOutdated() bool {
+	return t.log.truncating.Load() || t.log.truncations.Load() != t.truncations
+}
+
+// journalFrame is one write to the journal, from the reservation of its place until its sync has ended. Several frames can be under way
+// at the same time.
+type journalFrame struct {
+	file     *journalFile
+	handle   File
+	pos, end int64
+	salt     uint64
+	sequence uint64
+	buf      []byte        // the frame without its padding; the header is not filled in yet
+	previous *journalFrame // the frame before it in the file; nil for the first, and once this frame is done
+
+	done chan struct{} // closed when this frame and all before it in the file have ended
+	err  error         // may be read once done is closed
+}
+
+// getBuffer returns an empty buffer with room for size bytes. Direct I/O needs an address that is a multiple of the block size. These buffers
+// have 64 KiB or more, and Go's allocator begins an object of that size with a new page of memory.
+func (j *journal) getBuffer(size int) []byte {
+	if b := j.buffers.Get(); cap(b) >= size {
+		return b[:0]
+	}
+	return make([]byte, 0, freelist.Capacity(size))
+}
+
+// newFrameBuffer returns a frame without records. It has room for records of the given size and for the padding, so it never moves.
+func (j *journal) newFrameBuffer(size int64) []byte {
+	return j.getBuffer(roundUp(journalFrameHeaderSize+int(size), journalMaxBlockSize))[:journalFrameHeaderSize]
+}
+
+// reserveTails copies the tails into a frame, and reserves its place. It returns nil if the journal cannot take them now. Calls must not
+// overlap, so that the records of a log are in the order of their offsets.
+func (j *journal) reserveTails(tails []journalTail) *journalFrame {
 	size := int64(0)
-	for _, l := range logs {
-		t, ok := l.journalTail()
-		switch {
-		case t.end <= t.from && l.Err() == nil:
-			done = append(done, l) // another sync has already made the batches durable
-		case ok && size < journalMaxRound:
-			tails = append(tails, t)
-			size += t.size - t.pos
-		default:
-			left = append(left, l)
+	for i := range tails {
+		size += journalRecordSize + tails[i].size()
+	}
+	buf := j.newFrameBuffer(size)
+	for i := range tails {
+		var ok bool
+		if buf, ok = tails[i].appendRecord(buf); !ok {
+			return nil // the logs then sync their own files, which reports the error
 		}
 	}
-	if len(tails) == 0 {
-		return done, left
-	}
-	written, err := j.writeTails(tails)
+	frame, err := j.reserveUnlessOutdated(tails, buf)
 	if err != nil {
 		j.dir.warnRateLimited("write the journal", err)
 	}
-	j.recycleFullFiles()
-	for i := range tails {
-		if l := tails[i].log; written && l.raiseDurableAfterJournaling(&tails[i]) {
-			done = append(done, l)
-		} else {
-			left = append(left, l)
-		}
-	}
-	return done, left
+	return frame
 }
 
-// raiseDurableAfterJournaling raises the log's durable offset after the batches in t have been written to the journal. It returns false,
-// and changes nothing, if the log may have been truncated or retired since t was taken.
-func (l *Log) raiseDurableAfterJournaling(t *journalTail) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.truncations.Load() != t.truncations || l.truncating.Load() || l.durableIn != t.segment {
-		return false
+func (t *journalTail) appendRecord(buf []byte) ([]byte, bool) {
+	o, err := t.log.acquireSegment(t.from.segment, false)
+	if err != nil {
+		return buf, false
 	}
-	if t.end > l.durableOffset.Load() {
-		l.durableOffset.Store(t.end)
-		l.durablePos = t.size
-	}
-	return true
+	defer o.file.release()
+	buf = appendJournalRecordHeader(buf, journalRecord{key: journalKeyOf(t.log), offset: t.from.offset}, t.size())
+	buf, err = o.file.appendRange(buf, t.from.pos, t.size())
+	return buf, err == nil
 }
 
-// writeTails writes the tails and syncs them. written is false if there is no room now, or after an error.
-func (j *journal) writeTails(tails []journalTail) (written bool, err error) {
+func (j *journal) reserveUnlessOutdated(tails []journalTail, buf []byte) (*journalFrame, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	f, err := j.writableFileLocked(false)
+	// A truncation sets Log.truncating before it calls journal.voidLogRecords, which locks j.mu. So either this check sees the
+	// truncation, or the voiding record comes after these records.
+	for i := range tails {
+		if tails[i].isOutdated() {
+			return nil, nil
+		}
+	}
+	f, err := j.writableFileLocked()
 	if f == nil {
-		return false, err
+		return nil, err
 	}
-	j.buf = j.buf[:0]
-	for i := range tails {
-		t := &tails[i]
-		start := len(j.buf)
-		j.buf = append(j.buf, make([]byte, journalRecordSize)...)
-		o, err := t.log.acquireSegment(t.segment, false)
-		if err != nil {
-			return false, nil // the log then syncs its own files, which reports the error
-		}
-		j.buf, err = o.file.appendRange(j.buf, t.pos, t.size-t.pos)
-		o.file.release()
-		if err != nil {
-			return false, nil
-		}
-		sealJournalRecord(j.buf[start:], f.salt, journalKeyOf(t.log), t.from, false)
-	}
-	// A truncation sets Log.truncating before it calls journal.voidLogRecords, which waits for j.mu. So either this check sees the
-	// truncation, or the record that forget writes comes after these records and voids them.
-	for i := range tails {
-		if l := tails[i].log; l.truncating.Load() || l.truncations.Load() != tails[i].truncations {
-			return false, nil
-		}
-	}
-	// Register the logs before writing, because startup may find the records even if their sync fails.
+	// Register the logs before the write, because a start may find the records even if their sync fails.
 	for i := range tails {
 		f.logs[journalKeyOf(tails[i].log)] = true
 	}
-	err = j.appendLocked(f)
-	return err == nil, err
+	return j.reserveLocked(f, buf)
 }
 
-// sealJournalRecord fills in everything before the batches of a record.
-func sealJournalRecord(b []byte, salt uint64, key journalKey, offset int64, forgets bool) {
-	partition := uint32(key.partition)
-	if forgets {
-		partition |= journalForgets
+// reserveLocked reserves the next place in the current file f for a frame. The caller must pass the frame to [journal.commit].
+func (j *journal) reserveLocked(f *journalFile, buf []byte) (frame *journalFrame, err error) {
+	// Linux reports a failed write-back to one sync of each handle. If two frames shared a handle, the sync of one could get the error of
+	// the other, which would then count as durable.
+	var handle File
+	if last := len(f.handles) - 1; last >= 0 {
+		handle, f.handles = f.handles[last], f.handles[:last]
+	} else if handle, err = j.fs().OpenFile(f.path, os.O_RDWR|f.flag, 0); err != nil {
+		return nil, err
 	}
-	binary.BigEndian.PutUint32(b[4:], uint32(len(b)-journalRecordSize))
-	binary.BigEndian.PutUint32(b[8:], partition)
-	copy(b[12:], key.topicID[:])
-	binary.BigEndian.PutUint64(b[28:], uint64(offset))
-	binary.BigEndian.PutUint32(b, journalChecksum(salt, b[4:]))
+	frame = &journalFrame{
+		file: f, handle: handle, pos: f.size, salt: f.salt, sequence: j.sequence.Add(1), buf: buf, previous: f.newest, done: make(chan struct{}),
+	}
+	if f.firstFrame == 0 {
+		f.firstFrame = frame.sequence
+	}
+	f.newest = frame
+	f.size += int64(roundUp(len(buf), f.blockSize))
+	frame.end = f.size
+	return frame, nil
 }
 
-func journalChecksum(salt uint64, b []byte) uint32 {
-	var s [8]byte
-	binary.BigEndian.PutUint64(s[:], salt)
-	return crc32.Update(crc32.Checksum(s[:], progressTable), progressTable, b)
-}
-
-// appendLocked writes j.buf to the current file and syncs it. After an error the file is marked as full, because bytes left
-// by the failed write could be mistaken for part of later records.
-func (j *journal) appendLocked(f *journalFile) error {
-	_, err := f.file.WriteAt(j.buf, f.size)
+// commit writes and syncs a frame. A start reads a file only up to its first invalid frame. So commit also waits for the earlier frames of
+// the file, and fails if one of them has failed. The file then takes no more frames.
+func (j *journal) commit(frame *journalFrame) error {
+	f := frame.file
+	_, err := frame.handle.WriteAt(sealJournalFrame(frame.buf, frame.salt, frame.sequence, f.blockSize), frame.pos)
+	j.buffers.Put(frame.buf)
 	if err == nil {
-		err = vfs.SyncFile(f.file)
+		err = vfs.SyncFile(frame.handle)
 	}
+	if previous := frame.previous; previous != nil {
+		<-previous.done
+		if err == nil && previous.err != nil {
+			err = errEarlierFrame
+		}
+	}
+	j.mu.Lock()
+	f.handles = append(f.handles, frame.handle)
 	if err != nil {
-		j.current, f.isFull = nil, true
-		return err
+		f.isReusable = false
+		j.markFullLocked(f)
 	}
-	f.size += int64(len(j.buf))
-	if cap(j.buf) > 1<<20 {
-		j.buf = nil
-	}
-	return nil
+	j.mu.Unlock()
+	frame.buf, frame.previous, frame.err = nil, nil, err
+	close(frame.done)
+	return err
 }
+
+var errEarlierFrame = &vfs.SyncError{Err: errors.New("an earlier write to the journal has failed")}

@@ -255,6 +255,7 @@ func (d *dataDir) removeKeptFiles(logs []*KeptLog) (left []*KeptLog) {
 			d.scheduleRemoval(tp, filepath.Base(path))
 		}
 	}
+	d.journal.erase(d.journal.sequence.Load())
 	return left
 }
 

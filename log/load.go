@@ -59,6 +59,8 @@ type logLoad struct {
 	recovered bool // segments were checked or changed
 	tidied    bool // other files were removed
 
+	foreignEpochs LeaderEpochCache // the leader epochs as the start has found them, if another program has written their file
+
 	overlapped bool // the last segment checked had offsets that belong to the next segment
 
 	// txnsFrom is the first offset for which the transaction indexes may lack entries. Those entries are rebuilt from the
@@ -314,6 +316,9 @@ func (r *logLoad) readEpochs() error {
 	}
 	if c.WasBlank() && !r.clean {
 		r.noEpochs = true // a power cut can have emptied it, see LeaderEpochCache.Write
+	}
+	if !c.WasVerified() {
+		r.foreignEpochs.SetEntries(c.Entries())
 	}
 	r.epochs = c
 	return nil

@@ -7,6 +7,13 @@ import (
 // recoverSegments checks and repairs the segments that may be damaged, and returns the log end offset.
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
+	if len(r.segments) == 0 && r.isFirstSegmentInJournal() {
+		s, err := r.createFirstSegment(0)
+		if err != nil {
+			return 0, err
+		}
+		r.segments = segmentList{s}
+	}
 	l.segments.Store(&r.segments) // for the lookups that recovery makes
 	if err := r.splitOffsetOverflowSegments(); err != nil {
 		return 0, err

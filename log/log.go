@@ -110,7 +110,7 @@ type TimestampOffset struct {
 // and the base offset of the first segment is not above the log start offset.
 //
 // Lock order: flushMu, then mu, then the lock of the directory's journal, then openMu, then the locks of the manager's segment cache,
-// flushers and checkpoints. A goroutine never holds the mu of two logs, unless it got the second with TryLock.
+// syncers, flushers and checkpoints. A goroutine never holds the mu of two logs, unless it got the second with TryLock.
 type Log struct {
 	// Constant after open.
 	partition protocol.TopicPartition
@@ -163,13 +163,12 @@ type Log struct {
 	// verifications has an entry for each transactional append in progress.
 	verifications []*Verification
 
-	waiters   *durableWaiters // callers that wait for durableOffset to rise; nil if there are none
-	successor *Log            // the log that replaces this one, see [Manager.SwapFuture]
-
-	// durableIn and durablePos are the segment and the file position at which the batches above durableOffset begin. To make these batches
-	// durable, the [journal] copies them from there. durableIn is nil if the position is unknown, or if the journal must not be used.
-	durableIn  *segment
-	durablePos int64
+	// waiters holds the callers that wait for durableOffset to rise. While there are any, the log is in a frame of the journal that is under
+	// way, or syncState is not syncIdle, or the flusher has postponed its sync.
+	waiters   []durableWaiter
+	journaled journalCursor
+	syncState syncState
+	successor *Log // the log that replaces this one, see [Manager.SwapFuture]
 
 	// comparedAt is used only by a future log (see [Log.IsFuture]). It is the value that the current log's truncations
 	// counter had when the two logs were last compared.

@@ -121,7 +121,7 @@ func (l *Log) needsNoShutdownWrite() bool {
 // inParallel calls do for each log, with a bounded number of concurrent calls. With [ManagerOptions.NoBackground] the calls
 // are made one after the other, so that a simulation is deterministic.
 func (m *Manager) inParallel(ctx context.Context, logs []*Log, do func(*Log) error) error {
-	workers := max(flusherParallel, m.FlushThreads())
+	workers := max(parallelSyncs, m.FlushThreads())
 	if m.opts.NoBackground {
 		workers = 1
 	}
@@ -137,6 +137,15 @@ func (m *Manager) inParallel(ctx context.Context, logs []*Log, do func(*Log) err
 		return err
 	}
 	return ctx.Err()
+}
+
+// goUnlessNoBackground calls do in a goroutine that Close waits for. With [ManagerOptions.NoBackground] it calls do itself.
+func (m *Manager) goUnlessNoBackground(do func()) {
+	if m.opts.NoBackground {
+		do()
+	} else {
+		m.wg.Go(do)
+	}
 }
 
 // close closes the log's files.

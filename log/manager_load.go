@@ -128,7 +128,7 @@ func (r *dirLoad) voidPreviousRunState() {
 			return
 		}
 	}
-	d.journal.recycleFullFiles()
+	d.journal.removeOldFiles()
 	if len(r.names)+len(r.recoveryPoints)+len(r.logStarts)+len(r.highWatermarks) == 0 {
 		d.claimed.Store(true) // a new directory has nothing to replace
 	}
@@ -149,10 +149,13 @@ func (r *dirLoad) readDirStateFiles() error {
 	if err != nil {
 		return err
 	}
-	var journals []string
+	journals, err := d.journal.list(entries)
+	if err != nil {
+		return fmt.Errorf("list the journal: %w", err)
+	}
 	for _, e := range entries {
 		if isJournal(e.Name()) {
-			journals = append(journals, e.Name())
+			continue
 		}
 		isDir := e.IsDir()
 		if e.Type()&fs.ModeSymlink != 0 {
@@ -172,12 +175,19 @@ func (r *dirLoad) readDirStateFiles() error {
 	// Remove the outdated journal and progress files. If Apache Kafka has run on this directory, it has left them in place,
 	// and they would appear valid again as soon as this program writes the recovery point checkpoint.
 	if clean || others {
+		if len(journals) > 0 {
+			r.manager.opts.Logger.Warn("another program has used the directory since the journal was written, so the journal is removed "+
+				"without being applied; records that only the journal had are lost on this broker", "dir", d.path)
+		}
 		outdated := journals
 		if clean {
-			outdated = append(outdated, progressName, checkpoint.CleanShutdownName)
+			outdated = append(outdated, filepath.Join(d.path, progressName), filepath.Join(d.path, checkpoint.CleanShutdownName))
 		}
-		for _, name := range outdated {
-			if err := removeIfExists(fsys, filepath.Join(d.path, name)); err != nil {
+		if err := d.journal.removeDir(); err != nil {
+			return err
+		}
+		for _, path := range outdated {
+			if err := removeIfExists(fsys, path); err != nil {
 				return err
 			}
 		}

@@ -345,7 +345,7 @@ func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (f
 		l.mu.Lock()
 		err := l.retireLocked(suffixOf(l))
 		l.mu.Unlock()
-		d.flusher.notifyWaiters(l, ErrClosed)
+		l.notifyWaiters(ErrClosed)
 		first = cmp.Or(first, err)
 		if err == nil {
 			renamed[d] = append(renamed[d], l)
@@ -364,7 +364,7 @@ func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (f
 		}
 		for _, l := range renamed[d] {
 			if suffixOf(l) == deleteSuffix {
-				d.deletions.add(deletion{due: m.opts.Now().Add(l.config.Load().FileDeleteDelay), log: l})
+				d.scheduleDeletion(l, "", l.config.Load().FileDeleteDelay)
 			}
 		}
 	}

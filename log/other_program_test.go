@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // After a kill another program can go on with the logs, as Apache Kafka does when an operator goes back to it. It leaves our own
@@ -38,7 +40,7 @@ func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 			m.RunProgress()
 			kill(m)
 			own := map[string][]byte{}
-			for _, pattern := range []string{progressName, journalPrefix + "*"} {
+			for _, pattern := range []string{progressName, JournalDirName + "/*"} {
 				names, _ := filepath.Glob(filepath.Join(dir, pattern))
 				for _, name := range names {
 					b, err := os.ReadFile(name)
@@ -70,6 +72,7 @@ func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 			} else {
 				kill(m)
 			}
+			noError(t, os.MkdirAll(filepath.Join(dir, JournalDirName), 0o755))
 			for name, b := range own {
 				if err := os.WriteFile(name, b, 0o644); err != nil {
 					t.Fatal(err)
@@ -101,6 +104,60 @@ func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 			}
 			if strings.Contains(want, " 2@") {
 				t.Error("nothing was truncated")
+			}
+		})
+	}
+}
+
+// Apache Kafka does not notice a journal of version 1. After a power cut it can write other records at the journal's offsets, and be killed
+// before it has written a checkpoint. The rest of the journal must not be appended to those records.
+func TestJournalIsNotAppliedOverAnotherHistory(t *testing.T) {
+	for _, tt := range []struct {
+		name             string
+		kept, appended   int    // what the power cut has left of 2 synced and 8 journaled records, and what the other program has added
+		epochs           string // the file that the other program has written
+		isJournalForeign bool
+	}{
+		{name: "no other program", kept: 4},
+		{name: "it has only recovered the log", kept: 4, epochs: "0\n1\n0 0\n"},
+		{name: "it has appended", kept: 2, appended: 3, isJournalForeign: true},
+		{name: "it has begun to lead", kept: 2, epochs: "0\n2\n0 0\n1 2\n", isJournalForeign: true},
+		{name: "it has written up to the journal's first offset", kept: 1, appended: 1, epochs: "0\n2\n0 0\n1 1\n", isJournalForeign: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			dir := t.TempDir()
+			m := testManager(t, dir, nil)
+			l := testLog(t, m, nil)
+			var segment []byte
+			var records []journalRecord
+			for offset := range int64(10) {
+				batch := testBatch(t, 1, 100, offset)
+				mustAppend(t, l, batch)
+				if offset < int64(tt.kept) {
+					segment = append(segment, batch...)
+				}
+				if offset >= 2 {
+					records = append(records, journalRecord{key: journalKeyOf(l), offset: offset, batches: batch})
+				}
+			}
+			kill(m)
+			for i := range tt.appended {
+				batch := testBatch(t, 1, 100, 1000)
+				protocol.SetBatchOffset(batch, int64(tt.kept+i), 1)
+				segment = append(segment, batch...)
+			}
+			noError(t, os.WriteFile(filepath.Join(l.Dir(), segmentName(0, logSuffix)), segment, 0o644),
+				os.WriteFile(filepath.Join(dir, journalPrefix+"0"), journalFileV1(records), 0o644))
+			if tt.epochs != "" {
+				noError(t, os.WriteFile(filepath.Join(l.Dir(), "leader-epoch-checkpoint"), []byte(tt.epochs), 0o644))
+			}
+			want := int64(10)
+			if tt.isJournalForeign {
+				want = int64(tt.kept + tt.appended)
+			}
+			wantRange(t, readAll(t, testManager(t, dir, func(o *ManagerOptions) { o.BootID = "boot-2" }).Get(testPartition), 1000), 0, want)
+			if left, _ := filepath.Glob(filepath.Join(dir, journalPrefix+"*")); len(left) > 0 {
+				t.Errorf("the start leaves %q", left)
 			}
 		})
 	}

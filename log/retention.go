@@ -307,9 +307,6 @@ func (l *Log) deleteLater(path string, delay time.Duration) error {
 		}
 		return err
 	}
-	loc := l.location.Load()
-	loc.dir.deletions.add(deletion{
-		due: l.manager.opts.Now().Add(delay), log: l, name: filepath.Base(deleted),
-	})
+	l.location.Load().dir.scheduleDeletion(l, filepath.Base(deleted), delay)
 	return nil
 }

@@ -271,7 +271,7 @@ func (l *Log) lowerStartLocked(offset int64) error {
 // syncAndVoidJournalLocked invalidates the log's records in the journal. It first syncs the segments, because some batches may
 // be durable only in the journal.
 func (l *Log) syncAndVoidJournalLocked() error {
-	l.durableIn = nil
+	l.journaled = journalCursor{}
 	journal := l.location.Load().dir.journal
 	if synced := l.syncedOffset.Load(); synced < l.logEndOffset.Load() && journal.hasLiveRecords(l) {
 		segments := *l.segments.Load()
@@ -279,6 +279,9 @@ func (l *Log) syncAndVoidJournalLocked() error {
 			if err := l.syncSegment(s); err != nil {
 				return err
 			}
+		}
+		if err := l.syncLogDir(); err != nil { // the name of the first segment may be durable only through the journal too
+			return err
 		}
 	}
 	return journal.voidLogRecords(l)

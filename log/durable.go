@@ -1,0 +1,143 @@
+package log
+
+// durableWaiter is a call of WaitDurable whose callback has not run yet.
+type durableWaiter struct {
+	offset int64
+	done   func(error)
+}
+
+// WaitDurable calls done when everything below offset has been synced to the disk, or when that has failed. One sync can
+// serve the waiting calls of several logs in a data directory. done is called by a goroutine of the directory's [syncer], or at
+// once if there is nothing to wait for, and must not block. If another log has replaced this one, the call waits for that log
+// instead. If the records are truncated, done gets [ErrTruncated].
+func (l *Log) WaitDurable(offset int64, done func(error)) {
+	l.mu.Lock()
+	if next := l.successor; next != nil && l.closed.Load() {
+		l.mu.Unlock()
+		next.WaitDurable(offset, done)
+		return
+	}
+	if err := l.Err(); err != nil || l.durableOffset.Load() >= offset {
+		l.mu.Unlock()
+		done(err)
+		return
+	}
+	if offset > l.logEndOffset.Load() {
+		l.mu.Unlock()
+		done(ErrTruncated) // the log was truncated before this call
+		return
+	}
+	l.waiters = append(l.waiters, durableWaiter{offset, done})
+	isServed := l.requestSyncLocked(offset)
+	l.mu.Unlock()
+	if !isServed {
+		l.notifyWaiters(ErrClosed)
+	} else if l.manager.opts.NoBackground {
+		l.location.Load().dir.syncer.runPending()
+	}
+}
+
+// startSyncLocked requests a sync of all batches, and does not wait for it. The log reports a failure itself.
+func (l *Log) startSyncLocked() {
+	end := l.logEndOffset.Load()
+	l.waiters = append(l.waiters, durableWaiter{end, func(error) {}})
+	l.requestSyncLocked(end)
+}
+
+// requestSyncLocked makes sure that the syncer will call notifyWaiters once the batches below offset are durable. It returns false if the
+// syncer is closed.
+func (l *Log) requestSyncLocked(offset int64) bool {
+	isInFrame := l.journaled.segment != nil && l.durableOffset.Load() < offset && offset <= l.journaled.offset
+	if isInFrame || l.syncState != syncIdle {
+		return true
+	}
+	if !l.location.Load().dir.syncer.enqueue(l) {
+		return false
+	}
+	l.syncState = syncQueued
+	return true
+}
+
+// raiseSyncedOffsetLocked records that the batches below offset are synced in the log's own files. The syncer notifies the waiters later.
+func (l *Log) raiseSyncedOffsetLocked(offset int64) {
+	l.syncedOffset.Store(max(l.syncedOffset.Load(), offset))
+	l.durableOffset.Store(max(l.durableOffset.Load(), offset))
+}
+
+// notifyWaiters passes err to all waiters of the log. If err is nil, it notifies only those whose batches are durable, in the order of
+// their calls, and requests another sync for the rest.
+func (l *Log) notifyWaiters(err error) {
+	l.mu.Lock()
+	durable := l.durableOffset.Load()
+	taken := l.takeWaitersLocked(func(w durableWaiter) bool { return err != nil || w.offset <= durable })
+	wanted := int64(-1)
+	for _, w := range l.waiters {
+		wanted = max(wanted, w.offset)
+	}
+	isServed := wanted < 0 || l.requestSyncLocked(wanted)
+	l.mu.Unlock()
+	for _, w := range taken {
+		w.done(err)
+	}
+	if !isServed {
+		l.notifyWaiters(ErrClosed)
+	}
+}
+
+// takeWaitersLocked removes and returns the waiters for which the predicate returns true.
+func (l *Log) takeWaitersLocked(which func(durableWaiter) bool) (taken []durableWaiter) {
+	var left []durableWaiter
+	taken = l.waiters[:0]
+	for _, w := range l.waiters {
+		if which(w) {
+			taken = append(taken, w)
+		} else {
+			left = append(left, w)
+		}
+	}
+	l.waiters = left
+	return taken
+}
+
+// setSuccessor names the log that is about to replace this one, or nil if the replacement has failed. A log with a
+// successor rejects appends and truncations.
+func (l *Log) setSuccessor(next *Log) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.successor = next
+}
+
+// syncBatches makes the batches appended so far durable in the log's own files, but does not sync their indexes. That is
+// enough for an acknowledgement. The recovery point does not advance, so recovery will still check the indexes.
+func (l *Log) syncBatches() error {
+	if err := l.Err(); err != nil {
+		return err
+	}
+	truncations := l.truncations.Load()
+	segments, end, size := l.segmentsAndEnd()
+	from := l.syncedOffset.Load()
+	if end <= from {
+		return nil
+	}
+	newFiles := false
+	for _, s := range segments[max(0, segments.floor(from)):] {
+		newFiles = newFiles || s.baseOffset >= from
+		if err := l.syncSegment(s); err != nil {
+			return err
+		}
+	}
+	if newFiles || l.needsDirSync() {
+		if err := l.syncLogDir(); err != nil {
+			return err
+		}
+	}
+	l.mu.Lock()
+	if l.truncations.Load() == truncations && end > l.syncedOffset.Load() {
+		l.raiseSyncedOffsetLocked(end)
+		if end == l.durableOffset.Load() && end >= l.journaled.offset {
+			l.journaled = journalCursor{segments.active(), end, size}
+		}
+	}
+	l.mu.Unlock()
+	return nil
+}

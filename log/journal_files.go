@@ -1,0 +1,274 @@
+package log
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+)
+
+// journalWriteModes lists the ways to write a file of the journal, best first. Small blocks waste less of the disk's throughput on the
+// padding of frames. A file system rejects a way that it does not support with EINVAL.
+var journalWriteModes = []struct{ flag, blockSize int }{{platform.DirectIO, 512}, {platform.DirectIO, journalMaxBlockSize}, {0, 512}}
+
+const (
+	journalMaxBlockSize = 4096
+	zerosSize           = 256 << 10 // a new file is filled by writes of this size
+)
+
+// createFile creates a free file of about the given size, which the caller adds to j.files. The caller may hold j.mu.
+func (j *journal) createFile(size int64) (*journalFile, error) {
+	size = min(size, j.maxFileSize)
+	// The journal must not take the space that a nearly full disk has left for records and metadata.
+	if total, usable := j.dir.totalAndFreeBytes(); total > 0 {
+		size = min(size, max(usable/64, journalMinFileSize/16))
+	}
+	if err := j.fs().MkdirAll(j.path(), 0o755); err != nil {
+		return nil, err
+	}
+	f := &journalFile{path: filepath.Join(j.path(), strconv.FormatInt(j.lastName.Add(1), 10)), capacity: size, isFree: true, isReusable: true}
+	var err error
+	for _, mode := range journalWriteModes {
+		f.flag, f.blockSize = mode.flag, mode.blockSize
+		if err = j.format(f, size); !errors.Is(err, syscall.EINVAL) {
+			break
+		}
+	}
+	if err == nil {
+		err = j.fs().SyncDir(j.path())
+	}
+	if err == nil {
+		err = j.fs().SyncDir(j.dir.path)
+	}
+	if err != nil {
+		_ = j.fs().Remove(f.path) // it has no record, and a start or a clean shutdown removes it otherwise
+		return nil, err
+	}
+	return f, nil
+}
+
+// format gives a file a header with a new salt, which makes all of its frames invalid. It also writes zeros up to the position end, so that
+// the file system allocates these blocks now. To reserve them with fallocate would not do: the first write to each would then change the
+// file system's metadata, and its sync would have to wait for that.
+func (j *journal) format(f *journalFile, end int64) error {
+	file, err := j.fs().OpenFile(f.path, os.O_RDWR|os.O_CREATE|f.flag, 0o644)
+	if err != nil {
+		return err
+	}
+	defer file.Close() //nolint:errcheck // durability rests on the sync alone
+	zeros := j.getBuffer(zerosSize)[:zerosSize]
+	defer j.buffers.Put(zeros)
+	clear(zeros)
+	salt := uint64(j.dir.manager.opts.Rand(math.MaxInt64))
+	putJournalHeader(zeros[:f.blockSize], salt)
+	n, err := file.WriteAt(zeros[:f.blockSize], 0)
+	clear(zeros[:f.blockSize])
+	for pos := int64(n); pos < end && err == nil; pos += int64(n) {
+		n, err = file.WriteAt(zeros[:min(zerosSize, roundUp(int(end-pos), f.blockSize))], pos)
+	}
+	if err == nil {
+		err = vfs.SyncFile(file)
+	}
+	f.salt = salt
+	return err
+}
+
+// startUpkeep is called after each frame of batches. When a new file has begun, it empties the earlier ones. When a file is half full, it
+// prepares the next one.
+func (j *journal) startUpkeep(frame *journalFrame) {
+	f := frame.file
+	if frame.pos == int64(f.blockSize) {
+		j.startEmptying()
+	}
+	if half := f.capacity / 2; frame.pos <= half && half < frame.end {
+		j.prepareSpareFile()
+	}
+}
+
+// prepareSpareFile creates the next file in the background, unless there is a free one.
+// Each spare file is four times as large as the file before it, up to the limit.
+func (j *journal) prepareSpareFile() {
+	j.mu.Lock()
+	hasFree := slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.isFree })
+	isNeeded := j.current != nil && !hasFree && len(j.files) < journalMaxFiles
+	if !isNeeded || j.isPreparing {
+		j.mu.Unlock()
+		return
+	}
+	j.isPreparing = true
+	j.spareSize = max(j.spareSize, 4*j.current.capacity)
+	size := j.spareSize
+	j.mu.Unlock()
+	j.dir.manager.goUnlessNoBackground(func() {
+		f, err := j.createFile(size)
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.isPreparing = false
+		if err != nil {
+			j.dir.warnRateLimited("prepare a file of the journal", err)
+			return
+		}
+		j.files = append(j.files, f)
+	})
+}
+
+// erase makes the bytes of all frames up to a sequence leave the disk. The journal has copies of batches, and a file that is used again
+// overwrites them only when new frames get that far, which on a quiet broker is never. So when a segment's file is removed, the files of the
+// journal that existed at the segment's deletion are removed too. Otherwise records that had to go could still be read there.
+func (j *journal) erase(sequence uint64) {
+	j.mu.Lock()
+	for _, f := range j.files {
+		if f.firstFrame != 0 && f.firstFrame <= sequence {
+			f.isReusable, j.spareSize = false, 0
+			j.markFullLocked(f)
+		}
+	}
+	j.mu.Unlock()
+	j.startEmptying()
+}
+
+// startEmptying empties the full files in the background. If that fails for a file, the next call tries again.
+func (j *journal) startEmptying() {
+	j.mu.Lock()
+	starts := !j.isEmptying && !j.closed && slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.isFull })
+	j.isEmptying = j.isEmptying || starts
+	j.mu.Unlock()
+	if starts {
+		j.dir.manager.goUnlessNoBackground(j.emptyFullFiles)
+	}
+}
+
+// emptyFullFiles empties all full files, oldest first, also those that become full while it runs.
+func (j *journal) emptyFullFiles() {
+	var failed []*journalFile
+	for {
+		j.mu.Lock()
+		i := slices.IndexFunc(j.files, func(f *journalFile) bool {
+			voidsOlder := slices.ContainsFunc(j.files, func(older *journalFile) bool { return slices.Contains(older.voidedBy, f) })
+			return f.isFull && !voidsOlder && !slices.Contains(failed, f)
+		})
+		if i < 0 {
+			j.isEmptying = false
+			j.mu.Unlock()
+			return
+		}
+		f := j.files[i]
+		j.mu.Unlock()
+		if err := j.emptyFile(f); err != nil {
+			j.dir.warnRateLimited("empty a file of the journal", err)
+			failed = append(failed, f)
+		}
+	}
+}
+
+// emptyFile syncs the logs that have records in a full file. It then makes the file free, or removes it.
+func (j *journal) emptyFile(f *journalFile) error {
+	j.mu.Lock()
+	named, newest := maps.Clone(f.logs), f.newest
+	j.mu.Unlock()
+	if newest != nil {
+		<-newest.done // a write that is still under way would land in the file's next use
+	}
+	if f.isOld {
+		if err := j.dir.unloadedLogError(named); err != nil {
+			return err
+		}
+	}
+	if err := j.syncLogs(named); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	f.closeHandles()
+	isReused := f.isReusable && f.capacity >= min(j.spareSize, j.maxFileSize) && len(j.files) <= journalMaxFiles
+	j.mu.Unlock()
+	if !isReused {
+		return j.dropFile(f)
+	}
+	err := j.format(f, 0)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if err != nil {
+		f.isReusable = false
+		return err
+	}
+	f.logs, f.voidedBy, f.newest = nil, nil, nil
+	if f.isReusable { // otherwise erase was called in between, and the caller finds the file again
+		f.isFull, f.isFree = false, true
+	}
+	return nil
+}
+
+func (j *journal) syncLogs(named map[journalKey]bool) error {
+	logs := slices.DeleteFunc(j.dir.logs(), func(l *Log) bool { return !named[journalKeyOf(l)] })
+	return j.dir.manager.inParallel(context.Background(), logs, func(l *Log) error {
+		if err := l.syncBatches(); err != nil {
+			return l.fail("sync", err)
+		}
+		return nil
+	})
+}
+
+// dropFile removes a file from the disk and from the list.
+func (j *journal) dropFile(f *journalFile) error {
+	if err := j.removeFile(f); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.files = slices.DeleteFunc(j.files, func(other *journalFile) bool { return other == f })
+	return nil
+}
+
+// removeFile removes a file durably. If a power cut brought the file back, a start would restore batches that were truncated since.
+func (j *journal) removeFile(f *journalFile) error {
+	if err := removeIfExists(j.fs(), f.path); err != nil {
+		return err
+	}
+	return j.fs().SyncDir(filepath.Dir(f.path))
+}
+
+// removeDir removes the journal's directory, if it exists. The caller knows that no file in it is needed, and that none is being created.
+func (j *journal) removeDir() error {
+	if _, err := j.fs().Stat(j.path()); isNotExist(err) {
+		return nil
+	}
+	removeErr := j.fs().RemoveAll(j.path())
+	syncErr := j.fs().SyncDir(j.dir.path)
+	return cmp.Or(removeErr, syncErr)
+}
+
+// closeHandles closes the handles that no frame uses. The caller holds journal.mu.
+func (f *journalFile) closeHandles() {
+	for _, file := range f.handles {
+		_ = file.Close() // durability rests on the syncs alone
+	}
+	f.handles = nil
+}
+
+// unloadedLogError returns the load error of a log that could not be loaded and may be in the given set, or nil if there is no such
+// log. A journal file with records of such a log must be kept, because the next startup may be able to load the log and will
+// need them.
+func (d *dataDir) unloadedLogError(named map[journalKey]bool) error {
+	d.manager.mu.RLock()
+	defer d.manager.mu.RUnlock()
+	for tp, failure := range d.manager.broken {
+		if failure.Dir != d.path || failure.log == nil {
+			continue
+		}
+		for key := range named { // compare only partition numbers, because the log's topic id may be unreadable
+			if key.partition == tp.Partition {
+				return failure
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,177 @@
+package log
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// This file has the bytes of the [journal]. The columns of the tables are position, field and size in bytes.
+//
+// A file consists of blocks, whose size is the smallest that the disk can write. The first block has the header:
+//
+//	0  magic       8   BNJOUR02
+//	8  salt        8   random, and new for each use of the file
+//	16 block size  4
+//	20 CRC-32C     4   of the fields before
+//
+// Frames follow. A frame is what one write adds to the file. It begins with a new block, so that two writes that are under way at the
+// same time never touch the same block:
+//
+//	0  CRC-32C     4   covers the salt and the rest of the frame, so frames from an earlier use of the file are invalid
+//	4  length      4   size of the records in bytes
+//	8  sequence    8   counts the frames of all files, and so gives the order in which the files are read
+//	16 records         followed by zeros up to the end of the block
+//
+// The first invalid frame ends the file. No later frame was acknowledged, because a frame counts only after those before it are synced.
+// A record holds batches of one log:
+//
+//	0  length      4   size of the batches in bytes
+//	4  partition   4   its highest bit is set if all earlier records of the log are void, see [journal.voidLogRecords]
+//	8  topic id   16
+//	24 offset      8   everything below this offset is in the log's own files, or in earlier records
+//	32 batches         the log's batches, starting at that offset
+//
+// Version 1 is only read. Its header has the magic BNJOUR01, a generation that orders the files, the salt, and a CRC-32C. It has neither
+// blocks nor frames: each record follows a CRC-32C that covers the salt and that record.
+const (
+	journalMagic           = "BNJOUR02"
+	journalHeaderSize      = 24
+	journalFrameHeaderSize = 16
+	journalRecordSize      = 32 // size of a record without its batches
+	journalVoids           = 1 << 31
+
+	journalMagicV1      = "BNJOUR01"
+	journalHeaderSizeV1 = 28
+)
+
+// journalKey identifies a log by topic id and partition. The topic name would not do, because a deleted topic can be created
+// again under the same name.
+type journalKey struct {
+	topicID   protocol.UUID
+	partition int32
+}
+
+// journalRecord is one record of the journal: consecutive batches of one log, starting at offset.
+type journalRecord struct {
+	key     journalKey
+	voids   bool
+	offset  int64
+	batches []byte
+	isV1    bool
+}
+
+// journalContent is what a start finds in one file of the journal.
+type journalContent struct {
+	isV1        bool
+	first, last uint64 // the sequences of the first and the last frame; in version 1, first is the generation
+	records     []journalRecord
+}
+
+// putJournalHeader writes the header to the beginning of a block.
+func putJournalHeader(block []byte, salt uint64) {
+	copy(block, journalMagic)
+	binary.BigEndian.PutUint64(block[8:], salt)
+	binary.BigEndian.PutUint32(block[16:], uint32(len(block)))
+	binary.BigEndian.PutUint32(block[20:], crc32.Checksum(block[:20], progressTable))
+}
+
+// appendJournalRecordHeader appends all of a record that precedes its batches, which have the given size.
+func appendJournalRecordHeader(b []byte, r journalRecord, size int64) []byte {
+	partition := uint32(r.key.partition)
+	if r.voids {
+		partition |= journalVoids
+	}
+	b = binary.BigEndian.AppendUint32(b, uint32(size))
+	b = binary.BigEndian.AppendUint32(b, partition)
+	b = append(b, r.key.topicID[:]...)
+	return binary.BigEndian.AppendUint64(b, uint64(r.offset))
+}
+
+// sealJournalFrame fills in the header of a frame, and returns the frame with its padding.
+func sealJournalFrame(frame []byte, salt, sequence uint64, blockSize int) []byte {
+	binary.BigEndian.PutUint32(frame[4:], uint32(len(frame)-journalFrameHeaderSize))
+	binary.BigEndian.PutUint64(frame[8:], sequence)
+	binary.BigEndian.PutUint32(frame, journalChecksum(salt, frame[4:]))
+	return append(frame, make([]byte, roundUp(len(frame), blockSize)-len(frame))...)
+}
+
+func roundUp(size, blockSize int) int { return (size + blockSize - 1) / blockSize * blockSize }
+
+func journalChecksum(salt uint64, b []byte) uint32 {
+	var s [8]byte
+	binary.BigEndian.PutUint64(s[:], salt)
+	return crc32.Update(crc32.Checksum(s[:], progressTable), progressTable, b)
+}
+
+// parseJournal returns the valid records of a file. A file without a valid header has none: the process ended while it prepared the file.
+func parseJournal(b []byte) (c journalContent) {
+	hasHeader := func(magic string, size int) bool {
+		return len(b) >= size && string(b[:len(magic)]) == magic && crc32.Checksum(b[:size-4], progressTable) == binary.BigEndian.Uint32(b[size-4:])
+	}
+	if hasHeader(journalMagicV1, journalHeaderSizeV1) {
+		return parseJournalV1(b)
+	}
+	if !hasHeader(journalMagic, journalHeaderSize) {
+		return c
+	}
+	salt, blockSize := binary.BigEndian.Uint64(b[8:]), int(binary.BigEndian.Uint32(b[16:]))
+	if blockSize < journalHeaderSize {
+		return c
+	}
+	for pos := blockSize; pos <= len(b)-journalFrameHeaderSize; {
+		frame := b[pos:]
+		size := journalFrameHeaderSize + int64(binary.BigEndian.Uint32(frame[4:]))
+		if size > int64(len(frame)) || journalChecksum(salt, frame[4:size]) != binary.BigEndian.Uint32(frame) {
+			break
+		}
+		// Sequences begin at 1. Without this check, one salt in four billion would make the zeros of a new file a valid frame.
+		sequence := binary.BigEndian.Uint64(frame[8:])
+		if sequence <= c.last {
+			break
+		}
+		if c.first == 0 {
+			c.first = sequence
+		}
+		c.last = sequence
+		for r, rest, ok := cutJournalRecord(frame[journalFrameHeaderSize:size]); ok; r, rest, ok = cutJournalRecord(rest) {
+			c.records = append(c.records, r)
+		}
+		pos += roundUp(int(size), blockSize)
+	}
+	return c
+}
+
+func parseJournalV1(b []byte) journalContent {
+	c := journalContent{isV1: true, first: binary.BigEndian.Uint64(b[8:])}
+	salt := binary.BigEndian.Uint64(b[16:])
+	for b = b[journalHeaderSizeV1:]; len(b) > 4; {
+		r, rest, ok := cutJournalRecord(b[4:])
+		if !ok || journalChecksum(salt, b[4:len(b)-len(rest)]) != binary.BigEndian.Uint32(b) {
+			break
+		}
+		r.isV1 = true
+		c.records, b = append(c.records, r), rest
+	}
+	return c
+}
+
+// cutJournalRecord returns the record at the beginning of b, and the bytes after it. ok is false if b has no whole record.
+func cutJournalRecord(b []byte) (r journalRecord, rest []byte, ok bool) {
+	if len(b) < journalRecordSize {
+		return r, nil, false
+	}
+	size := journalRecordSize + int64(binary.BigEndian.Uint32(b))
+	if size > int64(len(b)) {
+		return r, nil, false
+	}
+	partition := binary.BigEndian.Uint32(b[4:])
+	r = journalRecord{
+		key:     journalKey{topicID: protocol.UUID(b[8:24]), partition: int32(partition &^ journalVoids)},
+		voids:   partition&journalVoids != 0,
+		offset:  int64(binary.BigEndian.Uint64(b[24:])),
+		batches: b[journalRecordSize:size],
+	}
+	return r, b[size:], true
+}
