@@ -56,7 +56,12 @@ func (p *Partition) whenSynced(l *log.Log, a Acknowledgement, done func(error)) 
 		done(nil)
 		return
 	}
-	l.WaitDurable(a.Offset, done)
+	l.WaitDurable(a.Offset, func(err error) {
+		// A writer with acks=1 must find its records below the high watermark if there is no follower. The callback that the append has
+		// registered raises it too, but may still be on its way in another goroutine.
+		p.onSynced(err)
+		done(err)
+	})
 }
 
 // CanAcknowledge reports whether When would call done at once and without an error.
@@ -64,6 +69,9 @@ func (p *Partition) CanAcknowledge(a Acknowledgement) bool {
 	l, err := p.Log()
 	if err != nil || (l.DurableOffset() < a.Offset && p.mustSyncBeforeAck(l, a)) {
 		return false
+	}
+	if p.syncedEnd.Load() < a.Offset && p.mustSyncToCommit(l) {
+		return false // the sync has ended, but the high watermark does not reflect that yet
 	}
 	return !a.Replicated || (l.HighWatermark() >= a.Offset && p.LeadsIn(a.LeaderEpoch))
 }

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/log"
@@ -9,7 +10,9 @@ import (
 
 // This file enforces barnabas.durable. A sync is due at three points:
 //
-//  1. The leader syncs before it acknowledges records: always with "on", and with "auto" while it is alone in the ISR.
+//  1. The leader syncs before it acknowledges records: always with "on", and with "auto" while it is alone in the ISR. The sync begins with
+//     the append, whatever the writer's acks are, so it overlaps with those of the followers. The high watermark waits for it too.
+//     Otherwise a consumer could read a record that a power cut takes back, and would then skip the next record at that offset.
 //  2. A follower syncs before it reports its records to the leader: always with "on", and with "auto" if the fetch
 //     may let it join the ISR. The ISR change that adds it can complete a reassignment, which removes all other replicas and
 //     deletes their logs. A sync after that change would race with the deletions.
@@ -32,6 +35,11 @@ func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
 	}
 	durable := max(c.Durable, a.MinDurability)
 	return durable == log.DurableOn || (durable == log.DurableAuto && len(p.role.Load().ISR) < 2)
+}
+
+// mustSyncToCommit reports whether the high watermark of the leader's log l waits for the sync of that log.
+func (p *Partition) mustSyncToCommit(l *log.Log) bool {
+	return p.mustSyncBeforeAck(l, Acknowledgement{})
 }
 
 // mustSyncBeforeFetch reports whether the follower must sync its log l before the next fetch reports the log end offset to the leader.
@@ -67,10 +75,34 @@ func (p *Partition) syncEarlierRecords() {
 	if err != nil || !slices.Contains(role.ISR, p.brokerID) {
 		return
 	}
-	if len(role.ISR) < role.MinISR || p.mustSyncBeforeAck(l, Acknowledgement{}) {
-		startSync(l)
+	if len(role.ISR) < role.MinISR || p.mustSyncToCommit(l) {
+		p.startSync(l)
 	}
 }
 
-// startSync requests a sync of all records of a log, and does not wait for it. The log reports a failure itself.
-func startSync(l *log.Log) { l.WaitDurable(l.LogEndOffset(), func(error) {}) }
+// startSync requests a sync of all records of a log, and does not wait for it.
+func (p *Partition) startSync(l *log.Log) { l.WaitDurable(l.LogEndOffset(), p.onSynced) }
+
+// onSynced is called when a sync of the log has ended. On a leader, it raises the high watermark if that has waited for the sync.
+func (p *Partition) onSynced(err error) {
+	l := p.log.Load()
+	if l == nil || errors.Is(err, log.ErrTruncated) || errors.Is(err, log.ErrClosed) {
+		return // a truncation can call this with leaderMu held
+	}
+	leaderEpoch := p.Role().LeaderEpoch
+	if err != nil {
+		// The log is offline, so the high watermark will not reach the waiting writers. They must not wait for their timeouts.
+		for _, w := range p.waitingWriters.take(leaderEpoch, func(commitWaiter) bool { return l.Err() != nil }) {
+			w.done(err)
+		}
+		return
+	}
+	if p.syncedEnd.Load() != l.DurableOffset() { // one sync ends the waits of many appends
+		p.stepLeader(leaderEpoch, event{kind: synced}, 0)
+	}
+}
+
+// AwaitsOnlyOwnSync reports whether this broker still leads, and nothing but the sync of its own log keeps it from acknowledging.
+func (p *Partition) AwaitsOnlyOwnSync(a Acknowledgement) bool {
+	return p.LeadsSince(a.LeaderEpoch) && (!a.Replicated || p.replicatedEnd.Load() >= a.Offset)
+}

@@ -2,12 +2,19 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -37,8 +44,8 @@ func TestAcknowledgedRecordsAreOnDiskOrOnAnotherReplica(t *testing.T) {
 			p := m.Get(testTopic.Topic, 0)
 			info := appendTo(t, p, "a record")
 			ack := Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1}
-			if p.CanAcknowledge(ack) == tt.want {
-				t.Errorf("acknowledged at once: %v", !tt.want)
+			if !p.CanAcknowledge(ack) { // without a background, the append has run the sync that it began
+				t.Error("not acknowledged at once")
 			}
 			acknowledged := false
 			p.When(ack, func(err error) { acknowledged = err == nil })
@@ -174,4 +181,117 @@ func TestFollowersConfirmAnOffsetInEachLeaderEpoch(t *testing.T) {
 			t.Errorf("epoch %d: %v before the fetch, %v after it", epoch, before, after)
 		}
 	}
+}
+
+// heldSyncs is a disk on which the syncs of records wait for the test. A sync ends with the error that it receives.
+type heldSyncs struct {
+	*crashfs.Faulty
+	isHolding atomic.Bool
+	result    chan error
+}
+
+// leadWithHeldSyncs returns a partition with barnabas.durable=on that broker 1 leads. It must be called in a bubble of synctest.
+func leadWithHeldSyncs(t *testing.T, isr ...int32) (*Partition, *log.Log, *heldSyncs) {
+	disk := &heldSyncs{result: make(chan error)}
+	disk.Faulty = crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
+		if op.Kind == crashfs.Sync && disk.isHolding.Load() {
+			return <-disk.result
+		}
+		return nil
+	})
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{"/d"}, NodeID: 1, FS: disk})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := NewManager(Options{BrokerID: 1, Logs: logs, NoBackground: true})
+	t.Cleanup(func() {
+		m.Close()
+		logs.Close(context.Background())
+	})
+	m.Apply([]Command{command(1, 1, 0, 0, isr...)}, durableSettings(log.DurableOn))
+	p := m.Get(testTopic.Topic, 0)
+	appendTo(t, p, "this record creates the journal")
+	synctest.Wait()
+	disk.isHolding.Store(true)
+	return p, p.log.Load(), disk
+}
+
+// No writer waits for a record with acks=0. It is synced all the same, and no consumer gets it before that.
+func TestConsumersReadOnlySyncedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, l, disk := leadWithHeldSyncs(t, 1)
+		var isWoken atomic.Bool
+		Wait([]*Partition{p}, log.UpToHighWatermark, 1, func() { isWoken.Store(true) })
+		appendTo(t, p, "a record")
+		synctest.Wait()
+		if l.HighWatermark() != 1 || isWoken.Load() {
+			t.Errorf("before the sync: high watermark %d, consumer woken: %v", l.HighWatermark(), isWoken.Load())
+		}
+		disk.isHolding.Store(false)
+		close(disk.result)
+		synctest.Wait()
+		if l.HighWatermark() != 2 || !isWoken.Load() {
+			t.Errorf("after the sync: high watermark %d, consumer woken: %v", l.HighWatermark(), isWoken.Load())
+		}
+	})
+}
+
+// The leader's sync does not wait for the followers, nor they for it. The commit needs both.
+func TestLeaderSyncsWhileFollowersCopy(t *testing.T) {
+	for _, isFollowerFirst := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			p, l, disk := leadWithHeldSyncs(t, 1, 2)
+			info := appendTo(t, p, "a record")
+			ack := Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: true}
+			var isAcknowledged atomic.Bool
+			p.When(ack, func(err error) { isAcknowledged.Store(err == nil) })
+			steps := []func(){
+				func() {
+					disk.isHolding.Store(false)
+					close(disk.result)
+				},
+				func() { p.stepLeader(0, event{kind: fetched, broker: 2, brokerEpoch: -1, offset: ack.Offset}, 0) },
+			}
+			if isFollowerFirst {
+				slices.Reverse(steps)
+			}
+			synctest.Wait()
+			steps[0]()
+			synctest.Wait()
+			if isAcknowledged.Load() || l.HighWatermark() >= ack.Offset || (l.DurableOffset() == ack.Offset) == isFollowerFirst {
+				t.Errorf("follower first: %v; acknowledged: %v, high watermark %d, durable below %d",
+					isFollowerFirst, isAcknowledged.Load(), l.HighWatermark(), l.DurableOffset())
+			}
+			if p.AwaitsOnlyOwnSync(ack) != isFollowerFirst {
+				t.Errorf("follower first: %v; AwaitsOnlyOwnSync says the opposite", isFollowerFirst)
+			}
+			steps[1]()
+			synctest.Wait()
+			if !isAcknowledged.Load() || l.HighWatermark() != ack.Offset {
+				t.Errorf("follower first: %v; acknowledged: %v, high watermark %d", isFollowerFirst, isAcknowledged.Load(), l.HighWatermark())
+			}
+		})
+	}
+}
+
+// If the leader's sync fails, the high watermark never reaches the records. Their writers get the error at once.
+func TestFailedSyncEndsTheWaitForReplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _, disk := leadWithHeldSyncs(t, 1)
+		info := appendTo(t, p, "a record")
+		result := make(chan error, 1)
+		p.When(Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: true}, func(err error) { result <- err })
+		disk.result <- syscall.EIO // of the journal
+		for len(result) == 0 {     // then of the log's own file
+			select {
+			case disk.result <- syscall.EIO:
+				synctest.Wait()
+			case <-time.After(time.Millisecond):
+				t.Fatal("the writer still waits")
+			}
+		}
+		if err := <-result; !errors.Is(err, protocol.ErrKafkaStorageError) {
+			t.Errorf("the writer gets %v", err)
+		}
+	})
 }

@@ -367,7 +367,7 @@ func (f *fetcher) stateOf(p *followedPartition, now time.Time) FetchState {
 	if l.Err() != nil || p.mustSyncBeforeFetch(l) {
 		// Usually awaitSynced has started the sync. But it misses a partition that was delayed or whose role has just changed, so start
 		// the sync here too.
-		startSync(l)
+		p.startSync(l)
 		f.delay(p, now.Add(f.manager.opts.FetchBackoff))
 		s.IsNotFetched = true
 		return s

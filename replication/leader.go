@@ -105,6 +105,7 @@ type eventKind uint8
 
 const (
 	appended          eventKind = iota // records were appended
+	synced                             // the leader has synced records; the state machine knows nothing of that, but Partition.stepLeader does
 	fetched                            // a follower has sent a fetch
 	subscribed                         // a follower asks for the records on a replica stream
 	acknowledged                       // a follower has acknowledged records on a replica stream

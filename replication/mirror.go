@@ -77,9 +77,6 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, batches []byte, records in
 		before = l.LogEndOffset()
 		err := l.AppendMirrored(batches, leaderEpoch)
 		after = l.LogEndOffset()
-		if l.Config().Durable == log.DurableOn {
-			startSync(l)
-		}
 		return err
 	})
 	if after > before {

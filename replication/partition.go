@@ -74,6 +74,9 @@ type Partition struct {
 	epochStart atomic.Int64
 	// firstEpoch is the leader epoch in which the current leadership began; see LeadsSince. It is stored before the new role too.
 	firstEpoch atomic.Int32
+	// The high watermark is the lower of two offsets if the leader has to sync; see durable.go. replicatedEnd is how far the followers have
+	// the records, and syncedEnd is the log's durable offset. Both are as of the last stepLeader, and are stored with leaderMu held.
+	replicatedEnd, syncedEnd atomic.Int64
 
 	lastOutcome    atomic.Pointer[claimOutcome]              // the result of the latest finished [Confirmation] of leadership; may be nil
 	reportedLeader atomic.Pointer[protocol.LeaderIDAndEpoch] // the newest leader that a witness has reported, see [Confirmation]; may be nil
@@ -336,11 +339,14 @@ func (p *Partition) mayAppend(role *Role, requiredAcks int16, origin log.AppendO
 	return nil
 }
 
-// onAppended moves the high watermark after an append and wakes the requests that wait for it.
+// onAppended moves the high watermark after an append and wakes the requests that wait for it. It starts the sync that a commit needs.
 func (p *Partition) onAppended(leaderEpoch int32, firstOffset, size, records int64) {
 	p.Traffic.MessagesIn.Add(records)
 	p.Traffic.BytesIn.Add(size)
 	p.stepLeader(leaderEpoch, event{kind: appended, offset: firstOffset}, size)
+	if l := p.log.Load(); l != nil && p.mustSyncToCommit(l) {
+		p.startSync(l)
+	}
 }
 
 // DivergingEpoch returns where a follower's log diverges from the leader's log l, or nil if it does not diverge (KIP-595).
@@ -403,6 +409,11 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	// Remember the offsets up to which consumers could read before the step, to compute below how many bytes have become readable.
 	highWatermark, lastStable := l.HighWatermark(), l.LastStableOffset()
 	reached, isrChange := p.leader.step(e)
+	p.replicatedEnd.Store(reached)
+	durable := l.DurableOffset()
+	if p.mustSyncToCommit(l) {
+		reached = min(reached, durable)
+	}
 	var readyToJoin []int32
 	if e.kind == ticked {
 		p.manager.delays.collect(p.leader)
@@ -417,6 +428,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	if !moved && reached > l.HighWatermark() {
 		p.isSettled.Store(false) // the log is out of service; the next tick tries again
 	}
+	p.syncedEnd.Store(durable) // after the high watermark, so that a writer that CanAcknowledge lets go can read its records
 	p.leaderMu.Unlock()
 
 	// The rest runs without leaderMu, because callbacks may call the partition. The log already has its new high watermark, so a
@@ -427,7 +439,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	if isrChange != nil {
 		p.manager.isrs.enqueue(p, leaderEpoch, isrChange)
 	}
-	if e.kind != appended {
+	if e.kind != appended && e.kind != synced {
 		p.lowWatermark.wake()
 	}
 	if p.waiters.count.Load() == 0 {

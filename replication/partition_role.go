@@ -218,5 +218,8 @@ func (p *Partition) Replace(swap func(taken func(*log.Log)) error) (replaced boo
 		}
 		replaced = true
 	})
+	if replaced {
+		p.onSynced(nil) // all records of the new log are synced
+	}
 	return replaced, err
 }

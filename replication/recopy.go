@@ -395,7 +395,7 @@ func (m *Manager) finishRecopies() {
 		case !stale.IsCoveredBy(l):
 			_ = m.opts.Logs.SaveStale(stale) // the error is logged, and the next call tries again
 		case !stale.IsDurableIn(l):
-			startSync(l)
+			p.startSync(l)
 		default:
 			if err := m.opts.Logs.DeleteStale(stale); err == nil {
 				m.opts.Logger.Info("copied a compacted partition again, and deleted its old log", "topic", p.Topic, "partition", p.Partition)
