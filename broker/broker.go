@@ -101,6 +101,7 @@ type Broker struct {
 	secret     *interbroker.Secret // secret of the cluster; nil if this broker does not use one
 	peers      *brokerclient.Pool
 	offsets    *brokerclient.OffsetSearcher
+	epochs     *leaderEpochs
 	backlogs   *backlog.Finder
 	lagEnds    endOffsetCache
 	groups     *group.Coordinator
@@ -205,6 +206,9 @@ func (b *Broker) CheckSecurity(next *config.Config) error { return b.security.Ch
 func (b *Broker) applyChange(d *metadata.Delta, image *metadata.Image) {
 	b.newestImage.Store(image)
 	b.noteDeletedTopics(d)
+	if b.directed == nil { // with ZooKeeper, a broker can stay in an ISR although it has restarted
+		b.epochs.clean.apply(d)
+	}
 	if mustCatchUp(d.Before.Broker(b.NodeID), image.Broker(b.NodeID)) {
 		b.droppedAt.Store(image.Version())
 	}

@@ -278,7 +278,9 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 func (b *Broker) buildCoordinators() {
 	c := b.opts.Config.Broker()
 	b.budget = limit.NewBudgetIn(b.opts.Memory.Account(mempool.Groups), func() bool { return b.Image().HasSeveralBrokers() })
+	b.epochs = newLeaderEpochs(b)
 	b.shares = share.New(b.Context, share.Options{
+		Leaders:       b.epochs,
 		Budget:        b.budget,
 		PruneInterval: c.ShareState.PruneInterval,
 		Logger:        b.namedLogger("share"),
@@ -291,6 +293,7 @@ func (b *Broker) buildCoordinators() {
 		Storage: internaltopic.Storage{Context: b.Context, Topic: group.OffsetsTopic},
 		Budget:  b.budget,
 		Shares:  b.shares.States(),
+		Leaders: b.epochs,
 		Clock:   b.Clock,
 		Logger:  b.namedLogger("group"),
 	})

@@ -151,6 +151,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.shares != nil {
 		b.shares.Close()
 		b.offsets.Close()
+		b.epochs.remote.Close()
 	}
 	if b.backlogs != nil {
 		b.backlogs.Close()

@@ -77,8 +77,8 @@ var allowed = map[string]string{
 	"broker/request":                   core + "broker/activity broker/audit broker/network broker/quota broker/reading",
 	"broker/requestlog":                "protocol broker/network",
 	"broker/security":                  "acl auth metadata protocol broker/audit",
-	"broker/share": handler + "broker/audit broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient broker/share/locks " +
-		"broker/share/sharestate",
+	"broker/share": handler + "broker/audit broker/coordinator broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient " +
+		"broker/share/locks broker/share/sharestate",
 	"broker/share/locks":      "protocol",
 	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks",
 	"broker/telemetry":        "metadata protocol",

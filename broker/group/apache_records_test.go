@@ -13,8 +13,8 @@ import (
 func TestDeletedConsumerGroupLeavesNoRecordsOfApache(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"orders": 1})
 	s.save([]*write{{records: []record{
-		{memberKey(keyConsumerTopics, "g", ""), []byte{0, 0, 1, 0}},
-		{protocol.AppendString(memberKey(keyConsumerRegexp, "g", ""), false, "ord.*"), append([]byte{0, 0, 1}, make([]byte, 17)...)},
+		{key: memberKey(keyConsumerTopics, "g", ""), value: []byte{0, 0, 1, 0}},
+		{key: protocol.AppendString(memberKey(keyConsumerRegexp, "g", ""), false, "ord.*"), value: append([]byte{0, 0, 1}, make([]byte, 17)...)},
 	}}}, func(any) {})
 	m := &client{id: "a", names: []string{"orders"}}
 	s.beat(m)
@@ -105,7 +105,7 @@ func TestRecordOfUnusedPatternIsDeleted(t *testing.T) {
 	a, b := &client{id: "a", pattern: ptr("ord.*")}, &client{id: "b", pattern: ptr("o.*")}
 	s.finishChange(a, b)
 	value := append([]byte{0, 0, 1}, make([]byte, 17)...)
-	s.save([]*write{{records: []record{{keyOf("ord.*"), value}, {keyOf("o.*"), value}}}}, func(any) {})
+	s.save([]*write{{records: []record{{key: keyOf("ord.*"), value: value}, {key: keyOf("o.*"), value: value}}}}, func(any) {})
 	s.reload()
 	b.epoch = epochLeave
 	s.beat(b)

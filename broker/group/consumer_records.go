@@ -26,8 +26,8 @@ func (g *group) consumerGroupRecords() []record {
 		return append(binary.BigEndian.AppendUint32(make([]byte, 2, 7), uint32(epoch)), 0)
 	}
 	return []record{
-		{memberKey(keyConsumerGroup, g.id, ""), value(g.consumer.groupEpoch())},
-		{memberKey(keyConsumerTargetEpoch, g.id, ""), value(g.consumer.epoch)},
+		{key: memberKey(keyConsumerGroup, g.id, ""), value: value(g.consumer.groupEpoch())},
+		{key: memberKey(keyConsumerTargetEpoch, g.id, ""), value: value(g.consumer.epoch)},
 	}
 }
 
@@ -44,7 +44,7 @@ func (g *group) memberRecord(m *consumerMember) record {
 	v = appendNullableCompact(v, m.pattern, m.pattern != "")
 	v = binary.BigEndian.AppendUint32(v, uint32(m.rebalanceTimeoutMs))
 	v = appendNullableCompact(v, m.assignor, m.assignor != "")
-	return record{memberKey(keyConsumerMember, g.id, m.id), appendClassicMemberState(v, m.classic)}
+	return record{key: memberKey(keyConsumerMember, g.id, m.id), value: appendClassicMemberState(v, m.classic)}
 }
 
 func appendNullableCompact(dst []byte, s string, present bool) []byte {
@@ -55,7 +55,7 @@ func appendNullableCompact(dst []byte, s string, present bool) []byte {
 }
 
 func (g *group) targetAssignmentRecord(m *consumerMember) record {
-	return record{memberKey(keyConsumerTargetOfMember, g.id, m.id), append(appendPartitions(make([]byte, 2, 64), m.target), 0)}
+	return record{key: memberKey(keyConsumerTargetOfMember, g.id, m.id), value: append(appendPartitions(make([]byte, 2, 64), m.target), 0)}
 }
 
 func (g *group) currentAssignmentRecord(m *consumerMember) record {
@@ -63,7 +63,7 @@ func (g *group) currentAssignmentRecord(m *consumerMember) record {
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
 	v = append(v, byte(m.state))
 	v = appendPartitionsWithEpochs(v, m.assigned, m.since)
-	return record{memberKey(keyConsumerCurrent, g.id, m.id), append(appendPartitionsWithEpochs(v, m.revoking, m.since), 0)}
+	return record{key: memberKey(keyConsumerCurrent, g.id, m.id), value: append(appendPartitionsWithEpochs(v, m.revoking, m.since), 0)}
 }
 
 // appendPartitions writes a set grouped by topic.

@@ -500,7 +500,7 @@ func TestOffsetsExpireFromEndOfSessionsAfterTakeover(t *testing.T) {
 		s.core.setOffset(g, p, committedOffset{offsetAndMetadata: offsetAndMetadata{offset: 7, leaderEpoch: -1, expireTimestampMs: -1, commitTimestampMs: s.nowMs}})
 		value := g.offsets[p].offsetAndMetadata
 		s.save([]*write{{timestampMs: s.nowMs, finish: func(*core, protocol.ErrorCode) {},
-			records: []record{{appendOffsetKey(nil, keyOffsetCommit, "g", p), appendOffsetValue(nil, &value)}}}}, s.step)
+			records: []record{{key: appendOffsetKey(nil, keyOffsetCommit, "g", p), value: appendOffsetValue(nil, &value)}}}}, s.step)
 		s.nowMs += 6 * day // the members send heartbeats
 		s.reload()
 		s.nowMs += 100_000

@@ -58,11 +58,15 @@ type Coordinator struct {
 	cfg     Config
 	storage coordinator.Storage
 	shares  ShareStates
+	leaders coordinator.Leaders // may be nil
 	clock   *clock.Clock
 	start   time.Time // the zero point of the monotonic clock
 
 	deleted  deletedTopics
 	patterns patternMatchCache // matches the patterns in consumers' subscriptions against topic names
+
+	checks            stampChecks
+	uncheckedWarnings coordinator.WarningLimiter
 
 	history    *changeHistory
 	visits     visitTable
@@ -82,7 +86,8 @@ func New(opts Options) *Coordinator {
 		opts.Shares = noShareStates{}
 	}
 	c := &Coordinator{cfg: opts.Config.withDefaults(), storage: opts.Storage, shares: opts.Shares, clock: opts.Clock, start: opts.Clock.Now()}
-	c.history, c.logger = newHistory(), opts.Logger
+	c.history, c.logger, c.leaders = newHistory(), opts.Logger, opts.Leaders
+	c.checks.uncompared, c.checks.outages = map[string]map[partitionKey]struct{}{}, map[partitionKey]leaderOutage{}
 	c.logLimiter.Every, c.logLimiter.Most = 10*time.Second, 64
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: OffsetsTopic,
 		Keys: "groups", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
@@ -110,6 +115,7 @@ func (c *Coordinator) TopicsDeleted(topics []Topic) {
 		c.deleted.add(topics[i].ID)
 		e.names[topics[i].Name], e.ids[topics[i].ID] = struct{}{}, struct{}{}
 	}
+	c.checks.forgetOutages(e.names)
 	c.DeliverAll(e)
 }
 

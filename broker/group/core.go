@@ -67,7 +67,8 @@ type actions struct {
 	replies []func()
 	changes []*change // for the history
 
-	shareWork []*shareStateChange // runs outside the core; the result arrives as a shareStateChangedEvent
+	uncompared []groupPartition    // offsets with stampUncompared; the result arrives as an epochEndsEvent
+	shareWork  []*shareStateChange // runs outside the core; the result arrives as a shareStateChangedEvent
 }
 
 // write is a list of records that belong together: they go into one batch, and succeed or fail together. A write without
@@ -102,7 +103,10 @@ type write struct {
 }
 
 // record is a key and a value; a nil value is a tombstone.
-type record struct{ key, value []byte }
+type record struct {
+	key, value []byte
+	stamp      coordinator.Stamp // of an offset
+}
 
 // timerRequest asks the shell to send a tickEvent for the group at the given time.
 type timerRequest struct {
@@ -184,6 +188,8 @@ func (c *core) step(now eventTime, event any) actions {
 		c.commitMirrored(e)
 	case lowerEvent:
 		c.lower(e)
+	case epochEndsEvent:
+		c.applyEpochEnds(e)
 	case zooKeeperCommitEvent:
 		c.zooKeeperCommit(e)
 	case deleteOffsetsEvent:
@@ -232,7 +238,7 @@ func (c *core) write(w *write) {
 	w.position = c.position
 	w.timestampMs = c.now.wallMs
 	for _, r := range w.records {
-		w.sizeBytes += coordinator.RecordBytes(r.key, r.value)
+		w.sizeBytes += coordinator.RecordBytes(r.key, r.value) + r.stamp.HeaderBytes()
 	}
 	if ch := c.noteWrite(w); ch != nil && w.hasValues() {
 		headerBytes := coordinator.OwnerHeaderBytes(ch.owner)
@@ -267,7 +273,7 @@ func (c *core) writeParts(w *write) {
 	size := 0
 	begin := 0
 	for i, r := range w.records {
-		bytes := coordinator.RecordBytes(r.key, r.value)
+		bytes := coordinator.RecordBytes(r.key, r.value) + r.stamp.HeaderBytes()
 		size += bytes
 		if size > maxPartBytes && i > begin {
 			c.write(&write{records: w.records[begin:i], isPart: true, finish: func(_ *core, code protocol.ErrorCode) {

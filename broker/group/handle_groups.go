@@ -223,8 +223,10 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	}
 	client := request.ClientOf(r)
 	usesLibrdkafka := isLibrdkafka(client.SoftwareName, client.SoftwareVersion)
+	awaitChecks := h.beginStampChecks(r, req)
 	proof := h.confirmCoordinator(r, req)
-	h.groups.OffsetFetch(rc, req, proof.filter, h.Lookup(r, acl.Describe),
+	unchecked := awaitChecks()
+	h.groups.OffsetFetch(rc, req, unchecked.after(proof.filter), h.Lookup(r, acl.Describe),
 		func(resp *kmsg.OffsetFetchResponse) {
 			if proof.isMissing {
 				r.HangUp(replication.ErrUnproven)

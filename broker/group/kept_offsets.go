@@ -262,7 +262,7 @@ func (c *core) saveKept(groupID string, id protocol.UUID, k *keptTopic) {
 	w := &write{finish: func(_ *core, code protocol.ErrorCode) { k.endWrite(code) }}
 	for _, key := range k.sortedKeys() {
 		o := k.offsets[key]
-		w.records = append(w.records, record{key: encodeKeptKey(groupID, id, key), value: appendOffsetValue(nil, &o)})
+		w.records = append(w.records, record{key: encodeKeptKey(groupID, id, key), value: appendOffsetValue(nil, &o), stamp: o.stamp})
 	}
 	k.isWriting, k.isUnsaved = true, false
 	c.writeParts(w)
@@ -432,7 +432,7 @@ func (l *loader) loadKeptOffset(key *recordKey, value []byte) error {
 	if err != nil {
 		return err
 	}
-	o.topicID = key.topicID
+	o.topicID, o.stamp = key.topicID, l.stamp
 	c.keptOf(groupID, key.topicID).offsets[at] = o
 	return nil
 }

@@ -14,6 +14,7 @@ type loader struct {
 	core        *core
 	reader      coordinator.Reader
 	timestampMs int64                          // the timestamp of the record that is being loaded
+	stamp       coordinator.Stamp              // its stamp
 	unused      map[string]map[string]struct{} // keys for consumerGroup.unused, by group
 
 	skipped int64 // the number of records and batches that could not be read
@@ -24,7 +25,7 @@ type loader struct {
 // others can be used.
 func (l *loader) load(batch []byte) error {
 	l.reader.Batch(batch, func(h *protocol.RecordBatch, r *protocol.Record) error {
-		l.timestampMs = r.Timestamp
+		l.timestampMs, l.stamp = r.Timestamp, l.reader.Stamp(r)
 		// Count each record, not each batch: an offset and its tombstone may be in the same batch, and their order matters.
 		l.core.position++
 		if h.IsControl() {
@@ -150,6 +151,7 @@ func (l *loader) loadOffset(key *recordKey, value []byte, producerID int64) erro
 	if err != nil {
 		return err
 	}
+	o.stamp = l.stamp
 	g := c.groups[string(key.group)]
 	if g == nil {
 		g = c.getOrCreate(string(key.group))

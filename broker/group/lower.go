@@ -226,7 +226,7 @@ func (c *core) lowerKept(groupID string, id protocol.UUID, beyond offsetsBeyond)
 		if o, ok := beyond[offsetPlace{key.version(), partitionKey{partition: key.partition}, id}]; ok {
 			ends[key] = o.end.Offset
 			value := appendOffsetValue(nil, new(loweredTo(k.offsets[key], o.end.Offset)))
-			w.records = append(w.records, record{key: encodeKeptKey(groupID, id, key), value: value})
+			w.records = append(w.records, record{key: encodeKeptKey(groupID, id, key), value: value, stamp: k.offsets[key].stamp})
 		}
 	}
 	if len(ends) == 0 {

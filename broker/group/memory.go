@@ -14,7 +14,7 @@ import (
 
 // Sizes of the slots of maps, and of structs together with their entries in the indexes, in bytes.
 const (
-	offsetSlotBytes    = 96
+	offsetSlotBytes    = 104
 	partitionSlotBytes = 24
 	taskSlotBytes      = 32
 	indexSlotBytes     = 32 // a slot of memberTable.owners, or of a map by name

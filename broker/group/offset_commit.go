@@ -202,7 +202,7 @@ func (c *core) offsetWrite(groupID string, keyVersion int16, offsets []partition
 		buf = appendOffsetKey(buf, keyVersion, groupID, o.partition)
 		mid := len(buf)
 		buf = appendOffsetValue(buf, &stored)
-		w.records = append(w.records, record{key: buf[at:mid:mid], value: buf[mid:len(buf):len(buf)]})
+		w.records = append(w.records, record{key: buf[at:mid:mid], value: buf[mid:len(buf):len(buf)], stamp: stored.stamp})
 	}
 	return w
 }
@@ -329,6 +329,7 @@ func (c *core) setOffset(g *group, p partitionKey, o committedOffset) {
 		p.topic = intern(p.topic)
 	}
 	g.offsets[p] = o
+	c.noteIfUncompared(g, p)
 }
 
 func (c *core) setZooKeeperOffset(groupID string, p partitionKey, o offsetAndMetadata) {

@@ -120,6 +120,7 @@ type Options struct {
 	Config  Config
 	Storage coordinator.Storage // __consumer_offsets; required
 	Shares  ShareStates         // required for share groups
+	Leaders coordinator.Leaders // default: offsets get no stamps
 	Logger  *slog.Logger        // default: discard
 	Clock   *clock.Clock        // default: the system clock
 	Budget  *limit.Budget       // default: no limit

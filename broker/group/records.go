@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -56,6 +57,8 @@ type offsetAndMetadata struct {
 	expireTimestampMs int64 // -1: the broker's retention time applies
 	leaderEpoch       int32 // -1: unknown
 	topicGone         bool  // the topic was deleted: the offset is no longer returned and is about to be removed; not stored
+	stampState        stampState
+	stamp             coordinator.Stamp // stored in a header; see lost_records.go
 	metadata          string
 	topicID           protocol.UUID // zero: unknown
 }

@@ -32,13 +32,7 @@ func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchReques
 // fetchSingleGroupOffsets serves the versions that request a single group, by converting to and from the multi-group format.
 func (c *Coordinator) fetchSingleGroupOffsets(visitor *reading.Conn, req *kmsg.OffsetFetchRequest, groups GroupFilter,
 	topics TopicLookup, again *repeatedEntryTracker, resp *kmsg.OffsetFetchResponse) {
-	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
-	if req.Topics != nil || req.Version < 2 { // a null list means all topics, but only since v2
-		asked.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
-		for i := range req.Topics {
-			asked.Topics[i].Topic, asked.Topics[i].Partitions = req.Topics[i].Topic, req.Topics[i].Partitions
-		}
-	}
+	asked := singleGroupOf(req)
 	var out kmsg.OffsetFetchResponseGroup
 	c.fetchGroupOffsets(visitor, req, &asked, groups, topics, again, &out)
 	if isErrorOfEachPartition(req.Version, protocol.ErrorCode(out.ErrorCode)) {
@@ -64,6 +58,18 @@ func (c *Coordinator) fetchSingleGroupOffsets(visitor *reading.Conn, req *kmsg.O
 			}
 		}
 	}
+}
+
+// singleGroupOf converts a request of v0 to v7 to the format of later versions.
+func singleGroupOf(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGroup {
+	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
+	if req.Topics != nil || req.Version < 2 { // a null list means all topics, but only since v2
+		asked.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
+		for i := range req.Topics {
+			asked.Topics[i].Topic, asked.Topics[i].Partitions = req.Topics[i].Topic, req.Topics[i].Partitions
+		}
+	}
+	return asked
 }
 
 // isErrorOfEachPartition reports whether the error of a group is set on its partitions. v0 and v1 have no other place for it.

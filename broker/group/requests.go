@@ -150,6 +150,8 @@ func (c *Coordinator) OffsetCommit(rc RequestContext, req *kmsg.OffsetCommitRequ
 	}
 	if req.Version == 0 {
 		event = zooKeeperCommitEvent{groupID: req.Group, owner: rc.Owner, offsets: list.offsets, done: finish}
+	} else {
+		c.stampOffsets(list.offsets, req.Generation >= 0)
 	}
 	if code := c.Do(req.Group, event); code != protocol.None {
 		setOffsetErrorCodes(list.offsets, code)
@@ -198,6 +200,7 @@ func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetComm
 	if req.Version >= 3 {
 		event.generation, event.memberID, event.instanceID = req.Generation, req.MemberID, req.InstanceID
 	}
+	c.stampOffsets(list.offsets, event.generation >= 0)
 	code := protocol.ErrInvalidGroupID
 	if req.Group != "" {
 		code = c.Do(req.Group, event)

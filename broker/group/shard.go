@@ -112,6 +112,9 @@ func (s *shard) applyTimers(out actions) machineActions {
 		s.timers, s.mostTimers = shrunk(s.timers), len(s.timers)
 	}
 	a := machineActions{Writes: out.writes, Replies: out.replies}
+	if uncompared := out.uncompared; len(uncompared) > 0 {
+		a.Effects = append(a.Effects, func() { s.coordinator.compareInBackground(uncompared) })
+	}
 	for _, w := range out.shareWork {
 		a.Effects = append(a.Effects, func() { s.changeShareStates(w) })
 	}
@@ -144,6 +147,7 @@ func (w *write) AppendTo(b *protocol.BatchBuilder) error {
 		if w.roomBytes > 0 && isGroupRecord(r) {
 			headers = append(slices.Clip(headers), newRoomHeader(w.roomBytes))
 		}
+		headers = r.stamp.AppendHeader(slices.Clip(headers))
 		if err := b.Append(w.timestampMs, r.key, r.value, headers...); err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ const (
 func (sg *shareGroup) groupRecords() []record {
 	epoch := binary.BigEndian.AppendUint32(make([]byte, 2, 16), uint32(sg.epoch))
 	group := append(epoch[:6:6], make([]byte, 9)...) // an empty hash of the topics, which Apache Kafka recomputes
-	return []record{{memberKey(keyShareGroup, sg.id, ""), group}, {memberKey(keyShareTargetEpoch, sg.id, ""), append(epoch[:6:6], 0)}}
+	return []record{{key: memberKey(keyShareGroup, sg.id, ""), value: group}, {key: memberKey(keyShareTargetEpoch, sg.id, ""), value: append(epoch[:6:6], 0)}}
 }
 
 func (sg *shareGroup) memberRecord(m *shareMember) record {
@@ -32,18 +32,18 @@ func (sg *shareGroup) memberRecord(m *shareMember) record {
 	for _, name := range m.names {
 		v = protocol.AppendString(v, true, name)
 	}
-	return record{memberKey(keyShareMember, sg.id, m.id), append(v, 0)}
+	return record{key: memberKey(keyShareMember, sg.id, m.id), value: append(v, 0)}
 }
 
 func (sg *shareGroup) targetAssignmentRecord(m *shareMember) record {
-	return record{memberKey(keyShareTargetOfMember, sg.id, m.id), append(appendPartitions(make([]byte, 2, 64), m.target), 0)}
+	return record{key: memberKey(keyShareTargetOfMember, sg.id, m.id), value: append(appendPartitions(make([]byte, 2, 64), m.target), 0)}
 }
 
 func (sg *shareGroup) currentAssignmentRecord(m *shareMember) record {
 	v := binary.BigEndian.AppendUint32(make([]byte, 2, 64), uint32(m.epoch))
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
 	v = append(v, 0) // the member state, always stable
-	return record{memberKey(keyShareCurrent, sg.id, m.id), append(appendPartitions(v, m.assigned), 0)}
+	return record{key: memberKey(keyShareCurrent, sg.id, m.id), value: append(appendPartitions(v, m.assigned), 0)}
 }
 
 func (sg *shareGroup) initializedRecord() record {
@@ -62,7 +62,7 @@ func (sg *shareGroup) initializedRecord() record {
 	for _, id := range slices.SortedFunc(maps.Keys(sg.removing), func(a, b protocol.UUID) int { return slices.Compare(a[:], b[:]) }) {
 		v = append(protocol.AppendString(append(v, id[:]...), true, sg.removing[id]), 0)
 	}
-	return record{memberKey(keyShareInitialized, sg.id, ""), append(v, 0)}
+	return record{key: memberKey(keyShareInitialized, sg.id, ""), value: append(v, 0)}
 }
 
 func (sg *shareGroup) allRecords() []record {

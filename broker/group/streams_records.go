@@ -32,7 +32,7 @@ func (g *group) streamsGroupRecords() []record {
 	} else {
 		group = append(group, 0)
 	}
-	return []record{{memberKey(keyStreamsGroup, g.id, ""), group}, {memberKey(keyStreamsTargetEpoch, g.id, ""), append(epoch[:6:6], 0)}}
+	return []record{{key: memberKey(keyStreamsGroup, g.id, ""), value: group}, {key: memberKey(keyStreamsTargetEpoch, g.id, ""), value: append(epoch[:6:6], 0)}}
 }
 
 func (g *group) streamsMemberRecord(m *streamsMember) record {
@@ -53,11 +53,11 @@ func (g *group) streamsMemberRecord(m *streamsMember) record {
 	for _, t := range m.tags {
 		v = append(protocol.AppendString(protocol.AppendString(v, true, t.key), true, t.value), 0)
 	}
-	return record{memberKey(keyStreamsMember, g.id, m.id), append(v, 0)}
+	return record{key: memberKey(keyStreamsMember, g.id, m.id), value: append(v, 0)}
 }
 
 func (g *group) streamsTargetAssignmentRecord(m *streamsMember) record {
-	return record{memberKey(keyStreamsTargetOfMember, g.id, m.id), append(appendTasks(make([]byte, 2, 64), m.target, nil), 0)}
+	return record{key: memberKey(keyStreamsTargetOfMember, g.id, m.id), value: append(appendTasks(make([]byte, 2, 64), m.target, nil), 0)}
 }
 
 func (g *group) streamsCurrentAssignmentRecord(m *streamsMember) record {
@@ -65,7 +65,7 @@ func (g *group) streamsCurrentAssignmentRecord(m *streamsMember) record {
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
 	v = append(v, byte(m.state)+1) // streams records number the states from 1, consumer records from 0
 	v = appendTasks(appendTasks(v, m.assigned, m.since), m.revoking, m.since)
-	return record{memberKey(keyStreamsCurrent, g.id, m.id), append(v, 0)}
+	return record{key: memberKey(keyStreamsCurrent, g.id, m.id), value: append(v, 0)}
 }
 
 // appendTasks writes the active, standby and warm-up tasks. The list of warm-up tasks is always empty. Unless since is
@@ -157,7 +157,7 @@ func (g *group) topologyRecords() []record {
 		}
 		v = append(v, 0)
 	}
-	return []record{{memberKey(keyStreamsTopology, g.id, ""), append(v, 0)}}
+	return []record{{key: memberKey(keyStreamsTopology, g.id, ""), value: append(v, 0)}}
 }
 
 func appendStrings(dst []byte, list []string) []byte {

@@ -42,12 +42,17 @@ type cluster struct {
 	nodes     [4]*node.Node
 	listeners [4]net.Listener
 	names     int
+	disks     [4]*crashfs.Disk
+	powerCuts int
 
 	isDiskFull [4]atomic.Bool
 	syncTime   [4]atomic.Int64                        // how long each sync of a file takes, as a time.Duration
 	rejections atomic.Int64                           // see watchVerifications
 	onRequest  atomic.Pointer[func(*network.Request)] // if set, it is called before a request is handled
 }
+
+// syncing is the setting with which the nodes really sync their disks.
+const syncing = "barnabas.durable=on"
 
 // inCluster starts a cluster whose links have no delay, and runs a test.
 func inCluster(t *testing.T, test func(*cluster)) { inClusterWith(t, nil, test) }
@@ -80,24 +85,28 @@ func atEachDistance(t *testing.T, test func(*cluster)) {
 func startCluster(t *testing.T, settings []string) *cluster {
 	c := &cluster{t: t, settings: settings}
 	t.Cleanup(c.stop)
-	var starting sync.WaitGroup
-	for id := int32(1); id <= 3; id++ {
-		starting.Go(func() {
-			if err := c.startNode(id); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	starting.Wait()
-	if t.Failed() {
-		t.FailNow()
-	}
-	synctest.Wait()
+	c.startNodes()
 	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic} {
 		c.dial(1).call(creationOf(topic, spread(3)))
 	}
 	time.Sleep(3 * time.Second) // the followers change from Fetch to replica streams
 	return c
+}
+
+func (c *cluster) startNodes() {
+	var starting sync.WaitGroup
+	for id := int32(1); id <= 3; id++ {
+		starting.Go(func() {
+			if err := c.startNode(id); err != nil {
+				c.t.Error(err)
+			}
+		})
+	}
+	starting.Wait()
+	if c.t.Failed() {
+		c.t.FailNow()
+	}
+	synctest.Wait()
 }
 
 func (c *cluster) startNode(id int32) error {
@@ -110,7 +119,10 @@ func (c *cluster) startNode(id int32) error {
 	if err != nil {
 		return err
 	}
-	disk := crashfs.WithFaults(crashfs.New(crashfs.PerMount), func(op crashfs.Op) error {
+	if c.disks[id] == nil {
+		c.disks[id] = crashfs.New(crashfs.PerMount)
+	}
+	disk := crashfs.WithFaults(c.disks[id], func(op crashfs.Op) error {
 		if op.Grows && c.isDiskFull[id].Load() {
 			return syscall.ENOSPC
 		}
@@ -119,10 +131,10 @@ func (c *cluster) startNode(id int32) error {
 		}
 		return nil
 	})
-	machine := env.Env{Network: host{&c.links, id}, FS: disk, BootID: "1"}
+	machine := env.Env{Network: host{&c.links, id}, FS: disk, BootID: fmt.Sprint(1 + c.powerCuts)}
 	logger := slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	n, err := node.Open(context.Background(), node.Options{Config: settings, Logger: logger, Env: machine, Intercept: c.watchVerifications,
-		NoSync: true, ManualChecks: true, IsInPod: true})
+		NoSync: !slices.Contains(c.settings, syncing), ManualChecks: true, IsInPod: true})
 	if err != nil {
 		return err
 	}

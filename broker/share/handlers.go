@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
@@ -23,6 +24,7 @@ type Options struct {
 	Budget        *limit.Budget // for the share coordinator
 	Peers         *brokerclient.Pool
 	Offsets       *brokerclient.OffsetSearcher
+	Leaders       coordinator.Leaders
 	// EnsureTopic creates an internal topic unless it exists.
 	EnsureTopic func(ctx context.Context, name string) error
 }
@@ -54,7 +56,7 @@ func New(c *request.Context, opts Options) *Handlers {
 	h.shared = newSharedPartitions(h, h.Memory.Open(mempool.Tasks))
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
 		HasTopic: h.hasTopic, PruneInterval: opts.PruneInterval, Logger: opts.Logger,
-		Budget: opts.Budget})
+		Budget: opts.Budget, Leaders: opts.Leaders, TopicName: h.topicName})
 	sending := brokerclient.SenderOptions[shareStateCall]{Request: shareStateRequest, OnResponse: completeShareStateCalls,
 		Together: func(taken []shareStateCall, next *shareStateCall) bool {
 			return taken[0].api == next.api && taken[0].key.Group == next.key.Group
@@ -69,6 +71,13 @@ func New(c *request.Context, opts Options) *Handlers {
 func (h *Handlers) hasTopic(id protocol.UUID) bool {
 	image := h.Image()
 	return image.TopicByID(id) != nil || image.DeletedTopic(id) != nil
+}
+
+func (h *Handlers) topicName(id protocol.UUID) string {
+	if t := h.Image().TopicByID(id); t != nil {
+		return t.Name
+	}
+	return ""
 }
 
 // Start sets the group coordinator. It is separate from New because creating that coordinator requires [Handlers.States].

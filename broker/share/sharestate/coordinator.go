@@ -31,6 +31,10 @@ type Options struct {
 	// HasTopic reports whether a topic exists or can come back, as far as this broker knows now. It must not block. By default all
 	// topics exist.
 	HasTopic func(protocol.UUID) bool
+
+	// Without Leaders, states get no stamps. TopicName is required with it, returns "" for an unknown topic, and must not block.
+	Leaders   coordinator.Leaders
+	TopicName func(protocol.UUID) string
 }
 
 // ledPartitions loads the partitions that this broker leads, and writes their records.
@@ -52,6 +56,9 @@ func New(opts Options) *Coordinator {
 	}
 	if opts.HasTopic == nil {
 		opts.HasTopic = func(protocol.UUID) bool { return true }
+	}
+	if opts.TopicName == nil {
+		opts.TopicName = func(protocol.UUID) string { return "" }
 	}
 	c := &Coordinator{opts: opts}
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *pendingWrite]{Topic: Topic,
@@ -81,32 +88,41 @@ func (c *Coordinator) send(r request) {
 
 // Initialize creates or resets a state. The start offset may be [locks.NoOffset].
 func (c *Coordinator) Initialize(k Key, epoch int32, startOffset int64, done func(error)) {
-	c.runOnStates(k, func(m stateTable, nowMs int64) (*record, error) { return m.initialize(k, epoch, startOffset, nowMs) }, done)
+	stamp := c.stampNow(k, startOffset)
+	c.runOnStates(k, func(m stateTable, nowMs int64) (*record, error) {
+		r, err := m.initialize(k, epoch, startOffset, nowMs)
+		return m.setStamp(k, r, stamp), err
+	}, done)
 }
 
 // InitializeOnce is like Initialize, but keeps a state that has this epoch, whatever its start offset has become.
 func (c *Coordinator) InitializeOnce(k Key, epoch int32, startOffset int64, done func(error)) {
+	stamp := c.stampNow(k, startOffset)
 	c.runOnStates(k, func(m stateTable, nowMs int64) (*record, error) {
 		if s := m[k]; s != nil && s.epoch == epoch {
 			return nil, nil
 		}
-		return m.initialize(k, epoch, startOffset, nowMs)
+		r, err := m.initialize(k, epoch, startOffset, nowMs)
+		return m.setStamp(k, r, stamp), err
 	}, done)
 }
 
 // Read passes the state of k to done. The caller is the leader of the partition that the group consumes, and leaderEpoch is
-// its leader epoch. After that, leaders with an older epoch are rejected.
+// its leader epoch. After that, leaders with an older epoch are rejected. The state has no offsets of records that the log has lost.
 func (c *Coordinator) Read(k Key, leaderEpoch int32, done func(locks.State, error)) {
-	var found locks.State
-	c.runOnStates(k, func(m stateTable, nowMs int64) (r *record, err error) {
-		found, r, err = m.readAndFenceLeaders(k, leaderEpoch, nowMs)
-		return r, err
-	}, func(err error) { done(found, err) })
+	c.readChecked(k, leaderEpoch, epochEnd{}, done)
 }
 
 // Write changes a state.
 func (c *Coordinator) Write(k Key, u Update, done func(error)) {
-	write := func(m stateTable, nowMs int64) (*record, error) { return m.write(k, &u, nowMs) }
+	stamp := c.stampNow(k, 0)
+	if stamp != 0 && u.LeaderEpoch >= 0 { // the leader can be ahead of this broker's metadata
+		stamp = max(stamp, coordinator.StampOf(u.LeaderEpoch))
+	}
+	write := func(m stateTable, nowMs int64) (*record, error) {
+		r, err := m.write(k, &u, nowMs)
+		return m.setStamp(k, r, stamp), err
+	}
 	c.send(request{key: k, update: &u, f: write, done: done})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -16,7 +17,10 @@ const (
 )
 
 // record is a key and a value; a nil value is a tombstone.
-type record struct{ key, value []byte }
+type record struct {
+	key, value []byte
+	stamp      coordinator.Stamp
+}
 
 func (k Key) append(version int16) []byte {
 	b := binary.BigEndian.AppendUint16(make([]byte, 0, 32+len(k.Group)), uint16(version))
@@ -36,7 +40,7 @@ func (s *state) snapshotRecord(k Key, nowMs int64) record {
 	v = be.AppendUint64(v, uint64(s.startOffset))
 	v = be.AppendUint64(v, uint64(s.createdMs))
 	v = be.AppendUint64(v, uint64(nowMs))
-	return record{k.append(keySnapshot), appendChanges(v, s.batches, s.finished)}
+	return record{k.append(keySnapshot), appendChanges(v, s.batches, s.finished), s.stamp}
 }
 
 func (s *state) updateRecord(k Key, u *Update) record {
@@ -44,7 +48,7 @@ func (s *state) updateRecord(k Key, u *Update) record {
 	v := be.AppendUint32(make([]byte, 2, 32+20*len(u.Batches)), uint32(s.snapshotEpoch))
 	v = be.AppendUint32(v, uint32(s.leaderEpoch))
 	v = be.AppendUint64(v, uint64(s.startOffset))
-	return record{k.append(keyUpdate), appendChanges(v, u.Batches, s.finished)}
+	return record{k.append(keyUpdate), appendChanges(v, u.Batches, s.finished), s.stamp}
 }
 
 func appendChanges(v []byte, batches []locks.Batch, finished int32) []byte {

@@ -68,7 +68,7 @@ func (c *pendingWrite) Size() (records, bytes int) {
 	if c.key == nil {
 		return 0, 0
 	}
-	return 1, coordinator.RecordBytes(c.key, c.value)
+	return 1, coordinator.RecordBytes(c.key, c.value) + c.stamp.HeaderBytes()
 }
 
 // AppendTo implements [coordinator.Write].
@@ -76,7 +76,7 @@ func (c *pendingWrite) AppendTo(b *protocol.BatchBuilder) error {
 	if c.key == nil {
 		return nil
 	}
-	return b.Append(time.Now().UnixMilli(), c.key, c.value)
+	return b.Append(time.Now().UnixMilli(), c.key, c.value, c.stamp.AppendHeader(nil)...)
 }
 
 // Transaction implements [coordinator.Write].
@@ -96,7 +96,11 @@ func (s *shard) Load(batch []byte) error {
 			return nil
 		}
 		s.snapshots.observe(r.Key, r.Value, r.Offset)
-		return s.states.apply(r.Key, r.Value)
+		err := s.states.apply(r.Key, r.Value)
+		if k, _, _ := parseKey(r.Key); err == nil && s.states[k] != nil {
+			s.states[k].stamp = s.reader.Stamp(r)
+		}
+		return err
 	})
 	return nil
 }

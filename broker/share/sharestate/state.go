@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -58,6 +59,7 @@ type state struct {
 	leaderEpoch   int32 // the leader epoch of the partition that the group consumes
 	startOffset   int64
 	finished      int32
+	stamp         coordinator.Stamp // that of the newest record; see lost_records.go
 	createdMs     int64
 	batches       []locks.Batch // in the order of their offsets, without overlaps
 	updates       int           // the number of update records since the newest snapshot

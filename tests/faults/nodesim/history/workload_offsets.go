@@ -95,6 +95,11 @@ func (o *offsetProbes) commitOffsets() {
 	p := o.site.brokers[0].newProbe()
 	for offset := int64(1); o.world.hasFaults(); offset++ {
 		think()
+		// If a topic is not synced, an offset beyond its log can be taken for a loss when the leader restarts, and is then lowered.
+		if o.world.Durable != "on" && offset > o.ends[0] {
+			offset--
+			continue
+		}
 		o.unknown[offset] = true
 		asked := kmsg.OffsetCommitRequestTopic{Topic: o.name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}}
 		req := &kmsg.OffsetCommitRequest{Version: 5, Group: o.name, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{asked}}
