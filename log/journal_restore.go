@@ -133,6 +133,7 @@ func (r *logLoad) restoreFromJournal(s *segment, next, limit int64) (restored bo
 		}
 		s.size.Add(int64(len(batch)))
 	}
+	l.manager.restoredRecords.Add(lost.end - next)
 	return true, nil
 }
 

@@ -62,6 +62,7 @@ type ManagerOptions struct {
 	repeatable      bool                                  // for tests
 	sharedSyncFrom  int                                   // for tests
 	journalFileSize int64                                 // for tests
+	evictsNothing   bool                                  // a start on a full disk keeps the logs of deleted topics; see ApplyJournal
 	NoBackground    bool                                  // tests call the Run… methods themselves
 	OnDirFailure    func(dir string, err error, left int) // left is how many directories are still in use; must not block
 
@@ -164,6 +165,7 @@ type Manager struct {
 	running        atomic.Bool          // startup is complete, so only disk errors take a directory offline
 
 	failures, recoveries atomic.Int64 // see Failures and Recoveries
+	restoredRecords      atomic.Int64 // how many the start has copied from the journals
 
 	flushThreads atomic.Int64 // see SetFlushThreads
 	tailCopies   atomic.Int32 // see tailcopy.Buffer
@@ -264,7 +266,9 @@ func (m *Manager) open(ctx context.Context) error {
 		return err
 	}
 	m.running.Store(true)
-	m.RunSpaceCheck()
+	if !m.opts.evictsNothing {
+		m.RunSpaceCheck()
+	}
 	for _, r := range loads {
 		r.voidPreviousRunState()
 	}

@@ -28,6 +28,7 @@ var actsWithoutExecute = map[string][]string{
 		"consume", "migrate copy", "migrate cancel", "quota set", "token renew", "mirror pause", "mirror resume",
 		"profile create", "profile use", "profile clear", "profile delete",
 	},
+	"it does only what the next start would do":                     {"cluster apply-journal"},
 	"a revocation must not wait, and the password can be set again": {"user password", "user expire-old-password"},
 
 	// These have the flag, and a protected profile requires it.

@@ -85,7 +85,7 @@ var helpGroups = map[string][]struct{ heading, commands string }{
 		{"Look", "status latency info brokers quorum log-dirs api-versions producers can-restart"},
 		{"Move replicas and leaders", "balance reassign drain remove elect move-logs"},
 		{"Set up and upgrade", "plan features close-to-apache"},
-		{"Repair", "hanging-transactions recover restore"},
+		{"Repair", "hanging-transactions apply-journal recover restore"},
 	},
 }
 

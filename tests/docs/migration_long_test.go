@@ -40,7 +40,13 @@ func openCacheForMigration(t *testing.T) *peers.Cache {
 	return peers.CacheFor(t)
 }
 
-// Two brokers and a controller of Apache Kafka are replaced. One broker is rolled back on the way.
+// applyJournalOfBroker2 returns the command of a page that precedes a rollback.
+func applyJournalOfBroker2(t *testing.T, page string) string {
+	t.Helper()
+	return strings.ReplaceAll(parse(t, page, "rollback").Script, "/var/lib/kafka", "2-data")
+}
+
+// Two brokers and a controller of Apache Kafka are replaced. One broker is killed and rolled back on the way.
 func TestKRaftMigrationPageRunsAsWritten(t *testing.T) {
 	cache := openCacheForMigration(t)
 	runOnFreeAddresses(t, insert(t, parse(t, "migrate-from-kraft.md", ""),
@@ -73,7 +79,11 @@ replace() {
 	launch "$@" "$1.properties"
 	barnabas cluster status --wait 10m --available
 }
-replace 2 apache kafka.Kafka
+barnabas migrate check 2 --wait 10m > /dev/null
+halt 2 KILL
+`+applyJournalOfBroker2(t, "migrate-from-kraft.md")+`
+launch 2 apache kafka.Kafka 2.properties
+eventually barnabas cluster status --wait 1s --available --brokers 2
 barnabas produce orders three
 replace 2 barnabas start
 replace 1 barnabas start
@@ -132,6 +142,7 @@ eventually prints "All brokers are Barnabas" barnabas migrate plan 1.properties
 barnabas produce orders two
 `+parse(t, page, "restore").Script+`
 for node in 1 2; do halt $node; done
+`+applyJournalOfBroker2(t, page)+`
 for node in 1 2; do barnabas migrate copy $node.properties; done
 for node in 1 2; do on $node `+cancel+`; done
 for node in 1 2; do launch $node barnabas start $node.properties; done

@@ -21,7 +21,7 @@ func excusedCommands() map[string]string {
 		"it reads one topic; TestUndelete has a wide one": {"topic undelete"},
 		"it needs no cluster": {"version", "help", "completion", "cluster plan", "user hash",
 			"profile create", "profile list", "profile show", "profile current", "profile use", "profile clear", "profile delete",
-			"cert ca", "cert server", "cert client", "cert show", "kafka-storage",
+			"cert ca", "cert server", "cert client", "cert show", "kafka-storage", "cluster apply-journal",
 			"kubernetes create-secrets", "kubernetes prepare-pod"},
 		"it runs in a pod, and only calls commands of this table": {"kubernetes before-change",
 			"kubernetes after-change", "kubernetes restore", "kubernetes recover"},

@@ -44,6 +44,7 @@ func Commands(args []string, s cli.Streams, version string) []*cobra.Command {
 		healthCommand(s),
 		migrateCommand(s),
 		restoreCommand(s),
+		applyJournalCommand(s),
 		remoteMoveCommand(s),
 		devClusterCommand(s),
 		testBrokerCommand(s),

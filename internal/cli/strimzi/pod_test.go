@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/extensions"
+	"github.com/barnabas-broker/barnabas/log"
 )
 
 func TestScript(t *testing.T) {
@@ -130,6 +131,24 @@ func TestBrokerTakesTheVolumesOfApacheKafka(t *testing.T) {
 	c, err := p.Begin(filepath.Join(p.Home, startScript), t.Output())
 	if err != nil || c.Broker().Rack != "rack-1" {
 		t.Fatalf("got %v, %v", c, err)
+	}
+}
+
+// Barnabas was killed during a rollback. The second volume is new, and has no directory yet.
+func TestJournalIsAppliedBeforeApacheKafkaStarts(t *testing.T) {
+	p := newOperator(t, "controller", "broker").pods[1]
+	p.addApacheKafka()
+	p.writeSettings()
+	journal := filepath.Join(p.volumes[0], log.JournalDirName)
+	writeFiles(t, journal, map[string]string{"1": ""})
+	for _, script := range []string{livenessScript, startScript} {
+		// The scripts of Apache Kafka cannot be executed here, so the call returns where it would have replaced the process.
+		if err := p.call(script); err == nil || !strings.HasPrefix(err.Error(), "run "+filepath.Join(p.Home, script+apacheSuffix)) {
+			t.Fatalf("%s: %v", script, err)
+		}
+		if _, err := os.Stat(journal); os.IsNotExist(err) != IsStart(script) {
+			t.Errorf("the journal after %s: %v", script, err)
+		}
 	}
 }
 

@@ -1,10 +1,12 @@
 package strimzi
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
@@ -48,7 +51,7 @@ func (p Pod) Begin(script string, stdout io.Writer) (*config.Config, error) {
 	case err != nil:
 		return nil, err
 	case isApache:
-		return nil, p.execApache(script)
+		return nil, p.execApache(script, stdout)
 	case IsStart(script):
 		return p.prepare(stdout)
 	case filepath.Base(script) == readinessScript:
@@ -78,9 +81,12 @@ func (p Pod) runsApache() (bool, error) {
 }
 
 // execApache returns only with an error.
-func (p Pod) execApache(script string) error {
+func (p Pod) execApache(script string, stdout io.Writer) error {
 	if IsStart(script) {
 		if err := p.checkNoStore(); err != nil {
+			return err
+		}
+		if err := p.applyJournals(stdout); err != nil {
 			return err
 		}
 	}
@@ -89,22 +95,45 @@ func (p Pod) execApache(script string) error {
 }
 
 // checkNoStore keeps Apache Kafka away from the volumes of a cluster whose controllers are Barnabas. It would not find the metadata.
-// The file is not loaded as a configuration, because it may have settings that only Apache Kafka accepts.
 func (p Pod) checkNoStore() error {
-	properties, err := p.readProperties()
+	dirs, err := p.logDirs()
+	for _, dir := range dirs {
+		if raftstore.Exists(env.OS{}, filepath.Join(dir, raftstore.DirName)) {
+			return fmt.Errorf("%s belongs to a cluster whose controllers are Barnabas, and Apache Kafka cannot read its metadata: "+
+				"set spec.kafka.image to the image of Barnabas again", dir)
+		}
+	}
+	return err
+}
+
+// applyJournals does what `barnabas cluster apply-journal` does. If Barnabas was killed before a rollback, for example at the end of the
+// pod's grace period, Apache Kafka refuses to start on its volumes. An operator cannot run a command in a container that keeps failing.
+func (p Pod) applyJournals(stdout io.Writer) error {
+	dirs, err := p.logDirs()
 	if err != nil {
 		return err
 	}
-	for _, property := range properties {
-		if property.Name != "log.dirs" {
+	for _, dir := range dirs {
+		// An error here means a new volume, or a broken one. Apache Kafka deals with both, and does not start if there is a journal after all.
+		if hasJournal, _ := log.HasJournal(env.OS{}, dir); !hasJournal {
 			continue
 		}
-		for _, dir := range config.SplitCSV(property.Value) {
-			if raftstore.Exists(env.OS{}, filepath.Join(dir, raftstore.DirName)) {
-				return fmt.Errorf("%s belongs to a cluster whose controllers are Barnabas, and Apache Kafka cannot read its metadata: "+
-					"set spec.kafka.image to the image of Barnabas again", dir)
-			}
+		applied, err := log.ApplyJournal(context.Background(), env.OS{}, dir, slog.New(slog.NewTextHandler(stdout, nil)))
+		if err != nil {
+			return fmt.Errorf("cannot apply the journal of Barnabas: %w", err)
 		}
+		fmt.Fprintln(stdout, applied)
 	}
 	return nil
+}
+
+// logDirs returns log.dirs. The file is not loaded as a configuration, because it may have settings that only Apache Kafka accepts.
+func (p Pod) logDirs() (dirs []string, err error) {
+	properties, err := p.readProperties()
+	for _, property := range properties {
+		if property.Name == "log.dirs" {
+			dirs = append(dirs, config.SplitCSV(property.Value)...)
+		}
+	}
+	return dirs, err
 }

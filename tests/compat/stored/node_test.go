@@ -123,12 +123,18 @@ func (s *server) run(t *testing.T, args ...string) string {
 
 func run(t *testing.T, environment map[string]string, args ...string) string {
 	t.Helper()
+	out, errs, code := tryToRun(environment, args...)
+	if code != 0 {
+		t.Fatalf("barnabas %s: exit code %d\n%s%s", strings.Join(args, " "), code, out, errs)
+	}
+	return out
+}
+
+func tryToRun(environment map[string]string, args ...string) (stdout, stderr string, code int) {
 	var out, errs bytes.Buffer
 	streams := cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, Getenv: func(name string) string { return environment[name] }}
-	if code := cli.Run(args, streams, nodecmd.Commands(args, streams, "test")...); code != 0 {
-		t.Fatalf("barnabas %s: exit code %d\n%s%s", strings.Join(args, " "), code, &out, &errs)
-	}
-	return out.String()
+	code = cli.Run(args, streams, nodecmd.Commands(args, streams, "test")...)
+	return out.String(), errs.String(), code
 }
 
 func must(t *testing.T, err error) {

@@ -1,9 +1,7 @@
 package stored
 
 import (
-	"bytes"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,16 +85,11 @@ func checkFolder(t *testing.T, folder string) {
 // checkJournalIsNeeded checks the archive itself: the tests prove nothing about the journal if the segments have all records.
 func checkJournalIsNeeded(t *testing.T, f files) {
 	var found []string
-	must(t, fs.WalkDir(os.DirFS(f.path("disk/data")), ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		content, err := os.ReadFile(f.path("disk/data/" + name))
-		if bytes.Contains(content, []byte(onlyInJournal)) {
+	for name, content := range readTree(t, f.path("disk/data")) {
+		if strings.Contains(content, onlyInJournal) {
 			found = append(found, name)
 		}
-		return err
-	}))
+	}
 	if len(found) != 1 || !strings.HasPrefix(found[0], ".barnabas-journal") {
 		t.Fatalf("the newest record is in %q, want only in the journal", found)
 	}
