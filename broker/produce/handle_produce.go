@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -21,8 +20,8 @@ import (
 // once, or they join the connection's run of requests that are appended together (see [coalescedRequests]).
 //
 // If the records of a partition must first be replicated or synced, [produce.parkUntilAcked] parks the request: the handler returns, and
-// another goroutine responds later. The response is then sent by the last acknowledgement ([produce.onAck]) or by the timeout
-// ([produce.onTimeout]), whichever comes first. Such a produce value does not return to the pool, because callbacks may still use it.
+// another goroutine responds later, when the wait of the last partition has ended. Such a produce value does not return to the pool,
+// because callbacks may still use it.
 type produce struct {
 	h    *Handlers
 	c    *Connection
@@ -36,11 +35,10 @@ type produce struct {
 	// verified lists the partitions that receive transactional batches, in the order of the request, each with the result of its
 	// verification. It is cleared after the last append.
 	verified     []verifiedPartition
-	nextVerified int          // the index in verified at which verificationOf continues its search
-	left         atomic.Int32 // outstanding acknowledgements, plus one until produce.parkUntilAcked has registered them all
-	mu           sync.Mutex   // guards the fields resp and ended while acknowledgements arrive
-	ended        bool         // onAck or onTimeout has taken on the task of sending the response
-	gaveUp       atomic.Bool  // the timeout has passed
+	nextVerified int // the index in verified at which verificationOf continues its search
+
+	mu   sync.Mutex // guards left. Lock order: mu, then the mutex of the network.Conn
+	left int        // how many of waits have not ended; the request has its response when this reaches 0
 
 	// unproven has a key for each partition that lacked a proof of leadership when produce.awaitProof began. The value is the error with
 	// which the partition is rejected. If the proof arrived during the wait, there is no error. The map is not created if no partition
@@ -49,13 +47,6 @@ type produce struct {
 
 	coordinatorResult chan verifyResult // nil unless the coordinator has been asked
 	schemaDeadline    time.Time         // when to stop waiting for the schema registry; zero until the first lookup
-}
-
-// produceWait is one partition that has been written and not yet replicated or synced.
-type produceWait struct {
-	partition *replication.Partition
-	index     int // the partition's index in resp.Partitions
-	ack       replication.Acknowledgement
 }
 
 var produces = sync.Pool{New: func() any { return new(produce) }}
@@ -120,7 +111,6 @@ func (p *produce) release() {
 	p.r = nil
 	p.failed = false
 	p.unproven = nil
-	p.ended = false
 	p.schemaDeadline = time.Time{}
 	produces.Put(p)
 }
@@ -299,114 +289,4 @@ func (p *produce) finishAcksZero() {
 		return
 	}
 	r.ReplyNothing()
-}
-
-// parkUntilAcked parks the request until every partition has its acknowledgement or the timeout has passed.
-func (p *produce) parkUntilAcked() {
-	// If the client has exceeded a quota, ThrottleMs mutes the connection. That must happen now and not with the response, because the next
-	// Produce request starts without waiting for this response.
-	p.resp.ThrottleMs = request.ThrottleMs(p.r)
-	timeout := time.Duration(p.req.TimeoutMs) * time.Millisecond
-	isIdempotent := p.isIdempotent()
-	p.req.Reset() // its slices point into the connection's buffer, which the next request will use
-	// A callback can run at once, or in another goroutine. The extra 1 keeps it from sending the response while the loop below is still
-	// registering callbacks. The call of onAck after the loop removes the extra 1.
-	p.left.Store(int32(len(p.waits)) + 1)
-	p.r.Park(network.ForReplicas, time.Now().Add(timeout), p.onTimeout)
-	for i := range p.waits {
-		w := p.waits[i]
-		w.ack.GaveUp = &p.gaveUp
-		w.partition.When(w.ack, func(err error) {
-			// This broker has lost the leadership, but the next leader may have the records. After an error the producer would retry, and
-			// without idempotence the records would then be stored twice. So we wait to see whether they are committed.
-			if err != nil && !isIdempotent && errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-				p.awaitSuccessor(&p.waits[i])
-				return
-			}
-			p.onAck(p.waits[i].index, err)
-		})
-	}
-	p.onAck(-1, nil)
-}
-
-// isIdempotent reports whether the first batch of the request has a producer id. If so, the log recognizes a retry as a duplicate.
-func (p *produce) isIdempotent() bool {
-	for t := range p.req.Topics {
-		if partitions := p.req.Topics[t].Partitions; len(partitions) > 0 {
-			h, err := protocol.ParseRecordBatch(partitions[0].Records)
-			return err == nil && h.ProducerID >= 0
-		}
-	}
-	return false
-}
-
-// awaitSuccessor is called if this broker has lost the leadership of a partition while the request waited. It acknowledges the records if
-// the next leader commits them soon. Otherwise the partition gets NOT_LEADER_OR_FOLLOWER. It does not block.
-func (p *produce) awaitSuccessor(w *produceWait) {
-	w.partition.WhenCommittedBySuccessor(w.ack, func(err error) { p.onAck(w.index, err) })
-}
-
-// onAck is called once for each entry of p.waits, with the partition's index in the response. produce.parkUntilAcked calls it once more,
-// with index -1, after it has registered all callbacks. The last call sends the response, unless produce.onTimeout has already sent it.
-func (p *produce) onAck(index int, err error) {
-	if err != nil {
-		p.mu.Lock()
-		if !p.ended {
-			p.resp.Partitions[index].Fail(request.CodeOf(err))
-		}
-		p.mu.Unlock()
-	}
-	if p.left.Add(-1) > 0 {
-		return
-	}
-	p.mu.Lock()
-	ended := p.ended
-	p.ended = true
-	p.mu.Unlock()
-	if !ended {
-		p.replyToParked()
-	}
-}
-
-// onTimeout sends the response when the timeout has passed. Partitions without an acknowledgement get REQUEST_TIMED_OUT.
-// Their records stay in the log and may be committed later.
-func (p *produce) onTimeout() {
-	p.mu.Lock()
-	if p.ended {
-		p.mu.Unlock()
-		return
-	}
-	p.ended = true
-	for _, w := range p.waits {
-		out := &p.resp.Partitions[w.index]
-		if out.ErrorCode == protocol.None && !w.partition.CanAcknowledge(w.ack) {
-			out.Fail(protocol.ErrRequestTimedOut)
-		}
-	}
-	p.mu.Unlock()
-	// Let the partitions drop our callbacks. Otherwise these would stay in memory for as long as replication is stalled.
-	p.gaveUp.Store(true)
-	for _, w := range p.waits {
-		w.partition.NoteGaveUp()
-	}
-	p.replyToParked()
-}
-
-// replyToParked sends the response to a request that was parked. It does not return p to the pool, because an acknowledgement
-// that arrives after the timeout still calls p.onAck.
-func (p *produce) replyToParked() {
-	r := p.r
-	p.countCodes()
-	// Errors that arrived during the wait have not passed through produce.explain, so we record their topics here.
-	if len(r.Outcome.Errors) > 0 {
-		rest := p.resp.Partitions
-		for _, t := range p.resp.Topics {
-			for i := range t.PartitionCount {
-				r.Explain(rest[i].ErrorCode, network.Names{Topic: t.Name, TopicID: t.ID}, nil)
-			}
-			rest = rest[t.PartitionCount:]
-		}
-	}
-	r.Encoded = p.resp.AppendFrame(r.Encoded[:0], r.Version, r.CorrelationID)
-	r.ReplyEncoded()
 }

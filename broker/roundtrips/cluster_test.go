@@ -37,6 +37,7 @@ import (
 type cluster struct {
 	t         *testing.T
 	settings  []string // beside those of startNode
+	demotes   bool     // the nodes watch their disks, and a broker whose disk hangs loses its leaderships
 	links     links
 	roundTrip time.Duration
 	nodes     [4]*node.Node
@@ -58,11 +59,16 @@ const syncing = "barnabas.durable=on"
 func inCluster(t *testing.T, test func(*cluster)) { inClusterWith(t, nil, test) }
 
 func inClusterWith(t *testing.T, settings []string, test func(*cluster)) {
+	(&cluster{settings: settings}).run(t, test)
+}
+
+// run starts the cluster, and runs a test.
+func (c *cluster) run(t *testing.T, test func(*cluster)) {
 	// Two collections empty each sync.Pool, whose objects may have channels of the bubble before.
 	runtime.GC()
 	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, settings)
+		c.start(t)
 		c.roundTrip = time.Millisecond // for settle
 		test(c)
 	})
@@ -81,16 +87,15 @@ func atEachDistance(t *testing.T, test func(*cluster)) {
 	})
 }
 
-// startCluster forms the cluster without delays, because the controller holds a mutex while it admits a node.
-func startCluster(t *testing.T, settings []string) *cluster {
-	c := &cluster{t: t, settings: settings}
+// start forms the cluster without delays, because the controller holds a mutex while it admits a node.
+func (c *cluster) start(t *testing.T) {
+	c.t = t
 	t.Cleanup(c.stop)
 	c.startNodes()
 	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic} {
 		c.dial(1).call(creationOf(topic, spread(3)))
 	}
 	time.Sleep(3 * time.Second) // the followers change from Fetch to replica streams
-	return c
 }
 
 func (c *cluster) startNodes() {
@@ -134,7 +139,7 @@ func (c *cluster) startNode(id int32) error {
 	machine := env.Env{Network: host{&c.links, id}, FS: disk, BootID: fmt.Sprint(1 + c.powerCuts)}
 	logger := slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	n, err := node.Open(context.Background(), node.Options{Config: settings, Logger: logger, Env: machine, Intercept: c.watchVerifications,
-		NoSync: !slices.Contains(c.settings, syncing), ManualChecks: true, IsInPod: true})
+		NoSync: !slices.Contains(c.settings, syncing), ManualChecks: true, ObservesProgress: c.demotes, IsInPod: true})
 	if err != nil {
 		return err
 	}
