@@ -43,13 +43,14 @@ const (
 	ourControllers                   // neither ZooKeeper nor any node of Apache Kafka
 	ensemble                         // three servers of ZooKeeper or more
 	kerberos                         // scenario.secure
+	fileSystems                      // Options.FileSystems or Options.Machines
 )
 
 func (n needs) String() string {
 	var names []string
 	for i, name := range []string{"Options.Machines", "Options.ZooKeeper", "three brokers", "only brokers of Barnabas",
 		"three controllers", "Options.Encrypted", "Options.Tiering",
-		"only controllers and brokers of Barnabas", "three servers of ZooKeeper", "Kerberos"} {
+		"only controllers and brokers of Barnabas", "three servers of ZooKeeper", "Kerberos", "Options.FileSystems"} {
 		if n&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -363,6 +364,7 @@ var faults = []fault{
 			}
 			return cutPower(n)
 		}},
+	{name: "blackout", what: "all brokers lose their power at once", needs: fileSystems | onlyOurs, onlyByName: true, start: blackOut},
 
 	// The object store, beside the faults that it has all the time.
 	{name: "storeFails", what: "the object store rejects everything, and a broker comes back with empty disks",

@@ -72,6 +72,7 @@ var (
 	upgradeFromFlag  = flag.String("upgrade-from", "", "the git revision or program that upgrade and next-level begin with")
 	roundTripFlag    = flag.Duration("round-trip", 0, "between two machines; the test then fails if a healthy broker is fenced")
 	lossFlag         = flag.Float64("loss", 0, "the share of the packets between machines that is lost; with the same check")
+	durableFlag      = flag.String("durable", "", "barnabas.durable of all nodes; with off, a blackout must fail the test")
 	waitTimeoutFlag  = flag.Duration("wait-timeout", 0, "how long a wait for the cluster may take")
 	holdFlag         = flag.Duration("hold", 0, "after a failure keep the brokers for so long, to look at them")
 )
@@ -86,6 +87,9 @@ func (s *scenario) applyFlags() {
 	s.waitTimeout = cmp.Or(*waitTimeoutFlag, s.waitTimeout)
 	if s.isUpgrade() {
 		s.upgradeFrom = cmp.Or(*upgradeFromFlag, s.upgradeFrom)
+	}
+	if *durableFlag != "" {
+		s.Config = map[string]string{"barnabas.durable": *durableFlag}
 	}
 	if *onlyFlag != "" {
 		s.only = strings.Split(*onlyFlag, ",")
@@ -270,7 +274,7 @@ func (s *scenario) offers() (has needs) {
 		ourControllers: !s.ZooKeeper && !slices.ContainsFunc(s.Kinds, peers.Kind.IsApache) && !s.ControllerKind.IsApache(),
 		machines:       s.Machines, zookeeper: s.ZooKeeper, others: s.Brokers >= 3, controllers: s.Controllers >= 3,
 		encrypted: s.Encrypted, tiered: s.Tiering > 0, ensemble: s.ZooKeeperServers >= 3, kerberos: s.secure,
-		onlyOurs: !slices.ContainsFunc(s.Kinds, peers.Kind.IsApache),
+		fileSystems: s.FileSystems || s.Machines, onlyOurs: !slices.ContainsFunc(s.Kinds, peers.Kind.IsApache),
 	} {
 		if there {
 			has |= need
@@ -289,6 +293,8 @@ func (r *run) addLedgers(random *rand.Rand) error {
 		switch name {
 		case "records":
 			r.ledgers = append(r.ledgers, ledger.NewRecords(r.c, r.rate, r.leaderAcks, own))
+		case "acks":
+			r.ledgers = append(r.ledgers, ledger.NewAcks(r.c, r.rate, own))
 		case "compacted":
 			r.ledgers = append(r.ledgers, ledger.NewCompacted(r.c))
 		case "offsets":

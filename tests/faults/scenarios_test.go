@@ -38,6 +38,7 @@ var sampleScenarios = []scenario{
 	{name: "upgrade", upgradeFrom: peers.EarlierRevision},
 	{name: "crash", Options: cluster.Options{Brokers: 1, Disks: 2},
 		only: crashes, rate: 1000, calm: 1500 * time.Millisecond, length: length{count: 4}},
+	blackoutScenario("blackout", 2, cluster.Options{Brokers: 1}),
 	{name: "encryption", Options: cluster.Options{Encrypted: true}, only: []string{"rotateKeys"}, length: length{count: 1}},
 	{name: "tiering", Options: cluster.Options{Encrypted: true, Tiering: 400 * time.Millisecond},
 		only: []string{"killAll", "newDisk"}, calm: time.Nanosecond, producers: 2, ledgers: tieredLoad, length: length{each: true}},
@@ -122,7 +123,8 @@ var kraftScenarios = []scenario{
 func TestFaultsSample(t *testing.T) { runScenarios(t, sampleScenarios) }
 
 func TestScenariosNameFaultsThatExist(t *testing.T) {
-	all := slices.Concat(sampleScenarios, clusterScenarios, linearizableScenarios, storageScenarios, zooKeeperScenarios, kraftScenarios)
+	all := slices.Concat(sampleScenarios, clusterScenarios, linearizableScenarios, storageScenarios, zooKeeperScenarios, kraftScenarios,
+		blackoutScenarios)
 	for _, s := range append(all, soakScenario) {
 		s.complete()
 		if _, err := s.chooseFaults(); err != nil {

@@ -82,6 +82,8 @@ var list = []tool{
 var onRequest = []tool{
 	{"qemu-aarch64", "qemu-user", nil}, // starts the programs for arm64 of a release
 
+	{"mkfs.xfs", "xfsprogs", nil},
+
 	{"PostgreSQL", "postgresql", file(PostgreSQLPrograms + "/postgres")}, // Debezium reads it
 
 	// A domain controller of Active Directory.

@@ -89,6 +89,7 @@ type Options struct {
 	Loss        float64       // the share of the packets between nodes that is lost; it needs Machines
 	VoterNames  bool          // the voters are known by names, and not by addresses; it needs Machines
 	FileSystems bool          // each disk has a file system of its own, as with Machines
+	XFS         bool          // these file systems are XFS, and not ext4
 	Encrypted   bool          // all topics are encrypted, and all records have the [Marker]
 	// Tiering, if not 0, has all topics tiered but compacted ones. It is the interval of copies, and sets the other delays.
 	Tiering time.Duration

@@ -27,20 +27,27 @@ type Disk struct {
 
 const imageSize = 8 << 30 // sparse
 
-func newDisk(nodeDir string, number int, fileSystem bool) (*Disk, error) {
+func (c *Cluster) newDisk(nodeDir string, number int) (*Disk, error) {
 	dir := filepath.Join(nodeDir, "data")
 	if number > 0 {
 		dir += fmt.Sprint("-", number+1)
 	}
-	if !fileSystem {
+	if !c.Machines && !c.FileSystems {
 		return &Disk{Dir: dir}, os.MkdirAll(dir, 0o755)
+	}
+	if c.XFS {
+		return mountNewDisk(dir, "xfs", "-f")
 	}
 	return MountDisk(dir)
 }
 
 // MountDisk mounts a new ext4 file system at a directory, from an image beside it. Only root can.
 func MountDisk(at string) (*Disk, error) {
-	d := &Disk{Dir: filepath.Join(at, "data"), mount: at, image: at + ".ext4"}
+	return mountNewDisk(at, "ext4", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1")
+}
+
+func mountNewDisk(at, fileSystem string, mkfsFlags ...string) (*Disk, error) {
+	d := &Disk{Dir: filepath.Join(at, "data"), mount: at, image: at + "." + fileSystem}
 	image, err := os.Create(d.image)
 	if err != nil {
 		return nil, err
@@ -48,7 +55,7 @@ func MountDisk(at string) (*Disk, error) {
 	if err := errors.Join(image.Truncate(imageSize), image.Close(), os.MkdirAll(d.mount, 0o755)); err != nil {
 		return d, err
 	}
-	if err := run("mkfs.ext4", "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", d.image); err != nil {
+	if err := run("mkfs."+fileSystem, append(mkfsFlags, "-q", d.image)...); err != nil {
 		return d, err
 	}
 	if err := d.attach(); err != nil {
@@ -84,7 +91,7 @@ func (d *Disk) Cut() error {
 	}
 	defer dir.Close()
 	withoutLog := uint32(2)
-	const shutdown = 0x8004587d // EXT4_IOC_SHUTDOWN
+	const shutdown = 0x8004587d // EXT4_IOC_SHUTDOWN, and XFS_IOC_GOINGDOWN
 	if _, _, code := syscall.Syscall(syscall.SYS_IOCTL, dir.Fd(), shutdown, uintptr(unsafe.Pointer(&withoutLog))); code != 0 {
 		return code
 	}

@@ -69,7 +69,7 @@ func (c *Cluster) addNode() (*Node, error) {
 		}
 	}
 	for disk := range c.Disks {
-		d, err := newDisk(n.Dir, disk, c.Machines || c.FileSystems)
+		d, err := c.newDisk(n.Dir, disk)
 		if err != nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
 
@@ -83,6 +84,9 @@ func install(t testing.TB, options Options) string {
 	}
 	if options.ZooKeeper { // its jars come with that broker
 		check(t, cache.ForLongRun(peers.Apache39OverZK, new(peers.BrokerOptions)))
+	}
+	if options.XFS {
+		check(t, tools.Install(t.Output(), "mkfs.xfs"))
 	}
 	if options.Tiering > 0 {
 		check(t, installStore(cache))
