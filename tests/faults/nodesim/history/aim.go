@@ -20,6 +20,7 @@ type event struct {
 const (
 	logEvent    = "log line"
 	uploadEvent = "upload"
+	startEvent  = "step of a start" // a node that does not run yet is about to change its disk
 )
 
 // requestTargets are the requests whose response promises that something is stored. A marker has three shares, because

@@ -135,15 +135,15 @@ func (p *probe) call(req kmsg.Request) kmsg.Response {
 	return responses[0]
 }
 
-// callAll sends requests in one write, and returns the responses that arrive within three seconds.
-func (p *probe) callAll(requests ...kmsg.Request) (responses []kmsg.Response) {
+// send sends requests in one write, and sets the deadline for their responses. It reports false if there is no connection.
+func (p *probe) send(requests ...kmsg.Request) bool {
 	const timeout = 3 * time.Second
 	if p.conn == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		conn, err := p.process.DialContext(ctx, "tcp", p.broker.address(p.port))
 		if err != nil {
-			return nil
+			return false
 		}
 		p.conn = conn
 	}
@@ -152,7 +152,18 @@ func (p *probe) callAll(requests ...kmsg.Request) (responses []kmsg.Response) {
 		frames = append(frames, kmsg.NewRequestFormatter(kmsg.FormatterClientID("probe")).AppendRequest(nil, req, 1)...)
 	}
 	p.conn.SetDeadline(time.Now().Add(timeout))
-	p.conn.Write(frames)
+	if _, err := p.conn.Write(frames); err != nil {
+		p.close()
+		return false
+	}
+	return true
+}
+
+// callAll sends requests in one write, and returns the responses that arrive within three seconds.
+func (p *probe) callAll(requests ...kmsg.Request) (responses []kmsg.Response) {
+	if !p.send(requests...) {
+		return nil
+	}
 	for _, req := range requests {
 		frame, err := readFrame(p.conn)
 		if err != nil {
@@ -208,7 +219,7 @@ func (p *probe) produce(t *topic, acks int16) map[position]*write {
 	acknowledged := map[position]*write{}
 	for _, result := range resp.Topics[0].Partitions {
 		if result.ErrorCode == 0 {
-			t.noteResponse(writes[result.Partition])
+			writes[result.Partition].isAcknowledged = true
 			acknowledged[position{result.Partition, result.BaseOffset}] = writes[result.Partition]
 		}
 	}

@@ -40,7 +40,7 @@ var faults = []fault{
 	{"broken replication", harmsReplication, (*site).breakReplication},
 	{"kill", harmsNodes, func(s *site) { s.anyMachine().crash(outage()) }},
 	{"power cut", harmsNodes, func(s *site) { s.anyMachine().cutPower(outage()) }},
-	{"blackout", harmsNodes, (*site).blackOut},
+	blackout,
 	{"pause", harmsNodes, func(s *site) { s.anyMachine().pause(outage()) }},
 	{"hanging disk", harmsNodes, func(s *site) { s.anyMachine().hangDisk(outage()) }},
 	{"slow disk", harmsNodes, func(s *site) { s.anyMachine().slowDisk(outage()) }},
@@ -66,6 +66,8 @@ func (w *world) injectFaults(length time.Duration) {
 	kinds, sequences := someOf(oneOf(3, 6, 12), faults), oneOf(1, 2, 2, 3)
 	once := w.chooseLongFaults()
 	switch {
+	case w.HasBlackouts:
+		kinds, sequences = append(someOf(2, faults), blackout, blackout), oneOf(1, 1, 2)
 	case w.DeposesLeaders:
 		kinds, sequences = append(someOf(2, faults), deposedLeader, deposedLeader, deposedLeader), 1
 	case w.has("acks-1") && oneIn(3):
@@ -83,14 +85,14 @@ func (w *world) injectFaults(length time.Duration) {
 				if len(once) > 0 && oneIn(3) {
 					f, target, once = once[0], w.east, once[1:]
 				}
-				w.count("fault: " + f.name)
-				over := w.beginFault(f.harm)
-				f.inject(target)
-				over()
+				w.inject(f, target)
 			}
 		})
 	}
 	running.Wait()
+	if w.HasBlackouts && w.counts["blackouts"] == 0 {
+		w.inject(blackout, w.east)
+	}
 	for _, s := range w.sites {
 		for _, m := range s.machines {
 			m.recoverFromFullDisk()
@@ -98,6 +100,13 @@ func (w *world) injectFaults(length time.Duration) {
 	}
 	w.note("FAULTS END")
 	w.faultsEnded = time.Now()
+}
+
+func (w *world) inject(f fault, target *site) {
+	w.count("fault: " + f.name)
+	over := w.beginFault(f.harm)
+	f.inject(target)
+	over()
 }
 
 // chooseLongFaults returns the faults that the light workloads need. Each occurs at most once, because it takes the time of several others.
@@ -261,13 +270,4 @@ func (s *site) drawAssignment() string {
 		replicas = append(replicas, fmt.Sprint(m.id))
 	}
 	return strings.Join(replicas, ":")
-}
-
-// blackOut ends all nodes at once.
-func (s *site) blackOut() {
-	var down sync.WaitGroup
-	for _, m := range s.machines {
-		down.Go(func() { m.cutPower(rand.N(5 * time.Second)) })
-	}
-	down.Wait()
 }

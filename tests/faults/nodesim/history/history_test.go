@@ -29,7 +29,10 @@ func TestHistory(t *testing.T) {
 	synctest.Test(t, func(*testing.T) {
 		seedRuntime(*seedFlag)
 		w := newWorld(traceLevel(*traceFlag))
-		if *seedFlag >= firstRepairSeed {
+		switch {
+		case *seedFlag >= firstBlackoutSeed:
+			w.chooseBlackouts()
+		case *seedFlag >= firstRepairSeed:
 			w.chooseRepair(*seedFlag)
 		}
 		if *needsFlag != "" && !w.has(*needsFlag) {

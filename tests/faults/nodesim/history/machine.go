@@ -31,6 +31,7 @@ type machine struct {
 
 	disk                             *crashfs.Disk
 	hangsUntil, slowUntil, fullUntil time.Time
+	syncsStallUntil                  time.Time
 
 	isTaken    bool // by a fault that ends or pauses the process
 	takenAt    time.Time
@@ -46,11 +47,10 @@ func (m *machine) address(port uint16) string { return netip.AddrPortFrom(m.host
 type nodeProcess struct {
 	*process
 	extensions.All
-	stop           context.CancelFunc // as SIGTERM
-	broker         *broker.Broker     // nil until it is open
-	monitored      health.Monitored   // nil until the node runs
-	hasFullDisks   bool               // a write has failed
-	diskOperations int                // under way
+	stop         context.CancelFunc // as SIGTERM
+	broker       *broker.Broker     // nil until it is open
+	monitored    health.Monitored   // nil until the node runs
+	hasFullDisks bool               // a write has failed
 }
 
 func (n *nodeProcess) Address() string              { return "" }
@@ -110,10 +110,9 @@ func (m *machine) beforeDiskOperation(op crashfs.Op) error {
 		return nil
 	}
 	w, n := m.site.world, m.node
-	n.diskOperations++
-	defer func() { n.diskOperations-- }()
-	if op.Kind != crashfs.Write {
-		w.observe(event{name: string(op.Kind), process: m.node.process})
+	w.observe(event{name: string(op.Kind), process: n.process})
+	if n.monitored == nil {
+		w.observe(event{name: startEvent, process: n.process})
 	}
 	if op.Kind == crashfs.Rename && strings.Contains(op.To, "/snapshots/") {
 		w.count("snapshots of Raft")
@@ -126,6 +125,9 @@ func (m *machine) beforeDiskOperation(op crashfs.Op) error {
 		time.Sleep(between(200*time.Microsecond, 3*time.Millisecond))
 	case oneIn(8): // other goroutines run during a system call
 		time.Sleep(between(time.Microsecond, 200*time.Microsecond))
+	}
+	if isSync {
+		time.Sleep(time.Until(m.syncsStallUntil))
 	}
 	time.Sleep(time.Until(m.hangsUntil))
 	if op.Grows && time.Now().Before(m.fullUntil) {

@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
-
-	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // take runs a fault of the process, unless another has the machine. It then starts the node, if that has ended.
@@ -46,25 +44,21 @@ func (m *machine) restart(d time.Duration) {
 	})
 }
 
-// cutPower stays within the promise: any number of cuts with barnabas.durable=on, and one at a time with min.insync.replicas=2.
+// cutPower stays within the promise: any number of cuts with the default durability, and one at a time with min.insync.replicas=2.
 // Beyond that it only kills the node.
 func (m *machine) cutPower(d time.Duration) {
 	s, w := m.site, m.site.world
 	hasTwoCopies := s.minISR() >= 2 && w.east.replicas() >= 2 // a mirror takes the replication factor of its source
-	isSurvivable := (w.Durable == "on" && !s.mayHaveShownUnsynced() && !m.showsUnsynced()) || (hasTwoCopies && !s.isFragile)
+	isSurvivable := w.isDurable() || (hasTwoCopies && !s.isFragile)
 	if !isSurvivable {
 		m.crash(d)
 		return
 	}
 	m.take("power cut", d, func() {
-		w.count("power cuts")
 		s.isFragile = true
-		remove := w.network.addRule(drop, func(l *link) bool { return l.touches(m.host) })
-		m.kill()
-		m.disk = m.disk.AfterPowerCut(rand.Uint64())
-		m.boots++
+		connect := m.losePower()
 		time.Sleep(d)
-		remove()
+		connect()
 		go func() {
 			for s.checkInSync() != nil {
 				time.Sleep(time.Second)
@@ -74,27 +68,15 @@ func (m *machine) cutPower(d time.Duration) {
 	})
 }
 
-// mayHaveShownUnsynced reports whether a consumer may have a record that is not synced. barnabas.durable does not cover that one.
-func (s *site) mayHaveShownUnsynced() bool {
-	for _, read := range s.readEarly {
-		if time.Since(read) < 30*time.Second { // a disk hangs no longer
-			return true
-		}
-	}
-	return false
-}
-
-// showsUnsynced reports whether such a record may be on its way to a consumer: it is readable, and its sync is under way.
-func (m *machine) showsUnsynced() bool {
-	if m.node.broker == nil || m.node.diskOperations == 0 {
-		return false
-	}
-	for p := range m.node.broker.Replicas.All() {
-		if l, err := p.Log(); err == nil && len(p.Role().ISR) == 1 && !metadata.IsInternal(p.Topic) && l.HighWatermark() > l.DurableOffset() {
-			return true
-		}
-	}
-	return false
+// losePower ends the node, and takes a part of what its disk has not synced. The machine is silent until connect is called.
+func (m *machine) losePower() (connect func()) {
+	w := m.site.world
+	w.count("power cuts")
+	connect = w.network.addRule(drop, func(l *link) bool { return l.touches(m.host) })
+	m.kill()
+	m.disk = m.disk.AfterPowerCut(rand.Uint64())
+	m.boots++
+	return connect
 }
 
 func (m *machine) hangDisk(d time.Duration) { m.disturbDisk("hangs", &m.hangsUntil, d) }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 )
 
 // layout has the roles of a site's nodes, which count from 1. The first are the voters, and the last are the brokers.
@@ -22,13 +24,16 @@ type shape struct {
 	Partitions int32
 	Latency    time.Duration // in one direction
 	MaxLag     time.Duration
-	Durable    string
+	Durable    string // barnabas.durable, or "" for the default
+	DiskOrder  crashfs.Order
 	MemoryMiB  int64 // the limit of each node
 
 	Racks, Streams, TwoDirs, Secret, Encrypted bool
 
 	// DeposesLeaders makes that the main fault. Among many others, a former leader rarely runs beside a successor that commits.
 	DeposesLeaders bool
+	// HasBlackouts makes those the main fault, in a short history.
+	HasBlackouts bool
 }
 
 func oneOf[T any](choices ...T) T { return choices[rand.N(len(choices))] }
@@ -55,7 +60,8 @@ func chooseShape() shape {
 		Partitions: oneOf[int32](1, 2, 3, 3),
 		Latency:    oneOf(200*time.Microsecond, time.Millisecond, 10*time.Millisecond, 40*time.Millisecond),
 		MaxLag:     oneOf(5*time.Second, 30*time.Second),
-		Durable:    oneOf("off", "off", "auto", "on", "on"),
+		Durable:    oneOf("off", "off", "auto", "", ""),
+		DiskOrder:  crashfs.PerMount,
 		Streams:    !oneIn(5),
 		TwoDirs:    oneIn(4),
 		Secret:     oneIn(4),
@@ -80,6 +86,9 @@ func chooseShape() shape {
 }
 
 func (s *shape) has(workload string) bool { return slices.Contains(s.Workloads, workload) }
+
+// isDurable reports whether barnabas.durable has its default, with which nothing that a client has learned is lost in a power cut.
+func (s *shape) isDurable() bool { return s.Durable == "" }
 
 // commonSettings shorten what would not happen in a history of minutes. The timeouts between nodes keep their defaults.
 const commonSettings = `
@@ -129,7 +138,6 @@ func (m *machine) settings() []string {
 	set("auto.create.topics.enable", w.has("progress"))
 	set("num.partitions", w.Partitions)
 	set("replica.lag.time.max.ms", w.MaxLag.Milliseconds())
-	set("barnabas.durable", w.Durable)
 	set("barnabas.replica.stream.enable", w.Streams)
 	set("group.share.delivery.count.limit", deliveryLimit)
 	for _, prefix := range []string{"default", "offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
@@ -137,6 +145,9 @@ func (m *machine) settings() []string {
 	}
 	for _, key := range []string{"min.insync.replicas", "transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr"} {
 		set(key, s.minISR())
+	}
+	if w.Durable != "" {
+		set("barnabas.durable", w.Durable)
 	}
 	if w.Racks {
 		set("broker.rack", m.rack())

@@ -24,15 +24,13 @@ type site struct {
 	isFragile bool
 	// lostQuorums counts the faults under way that leave no controller.
 	lostQuorums int
-	// readEarly has the writes that a consumer has got and whose producer has no acknowledgement, with the time of the read.
-	readEarly map[*write]time.Time
 }
 
 func (w *world) startSite(name string, l layout) *site {
-	s := &site{world: w, name: name, newest: metadata.EmptyImage(), readEarly: map[*write]time.Time{}}
+	s := &site{world: w, name: name, newest: metadata.EmptyImage()}
 	w.sites = append(w.sites, s)
 	for id := 1; id <= l.Nodes; id++ {
-		disk := crashfs.New(crashfs.PerMount, w.dataDirs()...)
+		disk := crashfs.New(w.DiskOrder, w.dataDirs()...)
 		s.machines = append(s.machines, &machine{site: s, id: int32(id), host: hostAddress(len(w.sites), id), disk: disk})
 	}
 	s.voters, s.brokers = s.machines[:l.Voters], s.machines[l.Nodes-l.Brokers:]

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -44,12 +43,13 @@ type write struct {
 
 // topic is the model of a topic: what clients have sent, and what the cluster has told any of them.
 type topic struct {
-	world     *world
-	site      *site
-	name      string
-	maxCopies int  // of one write
-	isOrdered bool // one idempotent producer writes at a time
-	writes    []*write
+	world           *world
+	site            *site
+	name            string
+	maxCopies       int  // of one write
+	isOrdered       bool // one idempotent producer writes at a time
+	hasLargeRecords bool // a few have up to 200 kB, and so span many sectors
+	writes          []*write
 	// log has the records that were acknowledged or read. Invariant: a position never changes or loses its record.
 	log map[position]*write
 }
@@ -68,8 +68,11 @@ func (s *site) createTopic(name string, options ...string) *topic {
 }
 
 func (t *topic) newWrite(partition int32) *write {
-	id := len(t.writes)
-	next := &write{id: id, partition: partition, value: fmt.Appendf(nil, "%d of %s%s", id, t.name, strings.Repeat(".", rand.N(oneOf(10, 10, 500))))}
+	id, padding := len(t.writes), rand.N(oneOf(10, 10, 500))
+	if t.hasLargeRecords && oneIn(10) {
+		padding = rand.N(oneOf(5000, 20_000, 200_000))
+	}
+	next := &write{id: id, partition: partition, value: fmt.Appendf(nil, "%d of %s%s", id, t.name, strings.Repeat(".", padding))}
 	t.writes = append(t.writes, next)
 	return next
 }
@@ -120,22 +123,14 @@ func (t *topic) place(at position, placed *write) {
 // observe checks a record that a reader of committed records has got.
 func (t *topic) observe(r *kgo.Record) *write {
 	read := t.writeOf(r)
-	if read.copies == 0 && !read.isAcknowledged {
-		t.site.readEarly[read] = time.Now()
-	}
 	t.place(positionOf(r), read)
 	return read
 }
 
 // acknowledge records that a producer has got the position of a write with acks=all.
 func (t *topic) acknowledge(at position, acknowledged *write) {
-	t.noteResponse(acknowledged)
+	acknowledged.isAcknowledged = true
 	t.place(at, acknowledged)
-}
-
-func (t *topic) noteResponse(to *write) {
-	to.isAcknowledged = true
-	delete(t.site.readEarly, to)
 }
 
 // end returns the offset behind the last known record of a partition.

@@ -49,7 +49,7 @@ func runUncleanElections(w *world) {
 				case each.partition != partition || !each.isAcknowledged || slices.Contains(stored, each):
 				case mayHaveLost[partition]:
 					w.count("records lost by unclean elections")
-				case w.counts["power cuts"] == 0: // with min.insync.replicas=1, a power cut may take the only copy
+				case w.isDurable() || w.counts["power cuts"] == 0: // otherwise a power cut may take the only copy
 					return fmt.Errorf("it has lost write %d without an unclean election", each.id)
 				}
 			}

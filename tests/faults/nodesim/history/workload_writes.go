@@ -17,7 +17,7 @@ const maxPlainCopies = 30
 // runPlainWrites: no acknowledged record is lost. A retry may store it again, but not without a bound.
 func runPlainWrites(w *world) {
 	t := w.east.createTopic("plain")
-	t.maxCopies = maxPlainCopies
+	t.maxCopies, t.hasLargeRecords = maxPlainCopies, w.HasBlackouts
 	wr := t.startWriter(writer{options: []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5)}})
 	w.await("plain writes", all(wr.checkDone, t.startReader(kgo.FetchIsolationLevel(kgo.ReadUncommitted())).checkHasAll))
 	t.audit()
@@ -72,6 +72,23 @@ func (f followerReads) OnFetchBatchRead(from kgo.BrokerMetadata, topic string, p
 	}
 }
 
+// runWritesWithoutAcks: a record of acks=0 may be lost, but not after a consumer has got it. A group that commits such records skips
+// none of those that follow.
+func runWritesWithoutAcks(w *world) {
+	t := w.east.createTopic("unacknowledged")
+	t.hasLargeRecords = w.HasBlackouts
+	g, rd := t.newGroup(oneIn(2)), t.startReader(kgo.FetchIsolationLevel(kgo.ReadUncommitted()))
+	w.startApplication("member-of-"+t.name, func(p *process) { g.consume(p, func() bool { return true }) })
+	for p := w.east.brokers[0].newProbe(); w.hasFaults(); time.Sleep(rand.N(oneOf(10*time.Millisecond, time.Second))) {
+		if partition := rand.N(w.Partitions); p.goToLeader(t.name, partition) {
+			p.send(t.produceRequest(0, t.newWrite(partition)))
+		}
+	}
+	w.counts["records read without an acknowledgement"] += len(t.log)
+	w.await("writes with acks=0", all(t.startWriter(writer{}).checkDone, rd.checkHasAll, g.checkHasAll))
+	t.audit()
+}
+
 // lease is how long a leader that was replaced may acknowledge records alone (decision 18). An active controller that is cut off
 // with it accepts heartbeats for another second.
 const lease = 5500*time.Millisecond + time.Second
@@ -86,9 +103,10 @@ type leaderAck struct {
 }
 
 // runLeaderAcks: a record of acks=1 is lost only with a node or its link to the controller, and never by a leader that was replaced long ago.
-// A record that a consumer has seen is not lost at all.
+// A record that a consumer has seen is not lost at all, and nor is one of a single durable broker.
 func runLeaderAcks(w *world) {
 	t := w.east.createTopic("fast")
+	t.hasLargeRecords = w.HasBlackouts
 	rd := t.startReader()
 	var acks []leaderAck
 	var writers sync.WaitGroup
@@ -110,6 +128,8 @@ func runLeaderAcks(w *world) {
 		facts := []any{a.broker, a.write.id, a.at, a.received.Sub(w.began)}
 		// A fault has effects for a session timeout, and a record is at risk until a follower has it.
 		switch worst := w.worstHarm(a.sent.Add(-10*time.Second), w.replicatedBy(a.received)); {
+		case w.isDurable() && len(w.east.brokers) == 1:
+			w.fail(text+", although no other broker can have led", facts...)
 		case a.replacedFor > lease:
 			w.fail(text+": another broker had led for %v", append(facts, a.replacedFor)...)
 		case worst == harmless:

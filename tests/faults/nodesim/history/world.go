@@ -29,6 +29,7 @@ type workload struct {
 var workloads = []workload{
 	{"plain", runPlainWrites},
 	{"idempotent", runIdempotentWrites},
+	{"acks-0", runWritesWithoutAcks},
 	{"acks-1", runLeaderAcks},
 	{"offsets", runOffsetProbes},
 	{"exactly-once", runExactlyOnce},
@@ -104,7 +105,11 @@ func (w *world) run() {
 		}
 	}
 	time.Sleep(between(time.Second, 10*time.Second))
-	w.injectFaults(between(50*time.Second, 100*time.Second))
+	if w.HasBlackouts {
+		w.injectFaults(between(25*time.Second, 50*time.Second))
+	} else {
+		w.injectFaults(between(50*time.Second, 100*time.Second))
+	}
 	running.Wait()
 	for _, s := range w.sites {
 		s.awaitHealth()
