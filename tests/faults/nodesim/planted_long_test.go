@@ -18,8 +18,11 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			t.Parallel()
 			broken := simulation{program: sound.program, bug: i + 1, flags: []string{"-needs=" + bug.workload}}
 			first := uint64(1)
-			if slices.Contains(bugsOfRepairs, bug) {
+			switch {
+			case slices.Contains(bugsOfRepairs, bug):
 				first = firstRepairSeed
+			case slices.Contains(bugsOfSyncs, bug):
+				first = firstBlackoutSeed
 			}
 			for seed := first; seed < first+historiesPerBug; seed++ {
 				if violation := broken.run(t, seed).Violation; violation != "" && sound.run(t, seed).Violation == "" {

@@ -18,7 +18,7 @@ type plantedBug struct {
 	old, new string
 }
 
-var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfProgress, bugsOfRareSequences, bugsChosenBlindly)
+var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfSyncs, bugsOfProgress, bugsOfRareSequences, bugsChosenBlindly)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
@@ -56,6 +56,16 @@ var bugsOfRepairs = []plantedBug{
 		"if !BUG && command.MayLackRecords &&"},
 	{"lowers no share group in a failback", "rehearsal", "broker/share/sharestate/lower.go", "case s.endOffset()", "case !BUG && s.endOffset()"},
 	{"merges into the newer topic", "merge", "internal/cli/topic_merge.go", "return !u.Taken.IsUndeleted", "return BUG || !u.Taken.IsUndeleted"},
+}
+
+// bugsOfSyncs let a node rely on what its disk may not have yet. Histories with blackouts show them.
+var bugsOfSyncs = []plantedBug{
+	{"acknowledges before the journal's sync", "", "log/journal_write.go", "err = vfs.SyncFile(frame.handle)",
+		"if BUG { go vfs.SyncFile(frame.handle) } else { err = vfs.SyncFile(frame.handle) }"},
+	{"raises the high watermark before the leader's sync", "", "replication/partition.go", "reached = min(reached, durable)",
+		"if !BUG { reached = min(reached, durable) }"},
+	{"reports a follower's records before its sync", "", "replication/durable.go", "case durable == log.DurableOn,",
+		"case BUG && durable == log.DurableOn: p.startSync(l); case durable == log.DurableOn,"},
 }
 
 // bugsOfProgress lose nothing, and have no effect once the faults have ended.

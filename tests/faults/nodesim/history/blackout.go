@@ -40,7 +40,7 @@ func (s *site) blackOut() {
 		}
 		return
 	}
-	oneOf(func() {}, s.awaitWriteOrSync, s.awaitWriteOrSync, s.stallSyncs, s.stallSyncs, s.killBeforeSyncs)()
+	oneOf(func() {}, s.awaitWriteOrSync, s.awaitWriteOrSync, s.stallDisks, s.stallDisks, s.stallDisks, s.killBeforeSyncs)()
 	s.cutAllPower(&down)
 	for oneIn(3) {
 		if m, _ := s.awaitEvent([]string{startEvent}, rand.N(oneOf(5, 30, 100))); m != nil {
@@ -81,13 +81,18 @@ func (s *site) awaitWriteOrSync() {
 	s.awaitEvent([]string{string(crashfs.Write), string(crashfs.Sync), string(crashfs.Sync)}, rand.N(10))
 }
 
-// stallSyncs lets no sync of some machines end, and returns just before they would. A sync usually ends before a response reaches
-// its client. Here a node that does not wait for its sync has the time to show that, and several unsynced writes pile up.
-func (s *site) stallSyncs() {
-	d, stalled := between(100*time.Millisecond, 2*time.Second), someOf(1+rand.N(len(s.machines)), s.machines)
-	s.world.note("FAULT the syncs of %v stall for %v", stalled, d)
-	for _, m := range stalled {
-		go m.disturbDisk("ends no sync", &m.syncsStallUntil, d+time.Millisecond)
+// stallDisks holds up the disks of some machines, and returns just before they would go on.
+//
+// A sync usually ends before a response reaches its client. If all syncs stall, a node that does not wait for its sync has the time to
+// show that, and unsynced writes pile up. If only some operations stall, later writes and syncs overtake them.
+func (s *site) stallDisks() {
+	d := between(100*time.Millisecond, 2*time.Second)
+	for _, m := range someOf(1+rand.N(len(s.machines)), s.machines) {
+		if oneIn(3) {
+			go m.disturbDisk("holds up some operations", &m.someStallUntil, d+time.Millisecond)
+		} else {
+			go m.disturbDisk("ends no sync", &m.syncsStallUntil, d+time.Millisecond)
+		}
 	}
 	time.Sleep(d)
 }
@@ -95,7 +100,7 @@ func (s *site) stallSyncs() {
 // killBeforeSyncs kills all nodes while they have unsynced records, and lets them run again for a moment. They find these records
 // in the page cache, and must not take them for durable.
 func (s *site) killBeforeSyncs() {
-	s.stallSyncs()
+	s.stallDisks()
 	var down sync.WaitGroup
 	for _, m := range s.machines {
 		down.Go(func() { m.crash(rand.N(time.Second)) })

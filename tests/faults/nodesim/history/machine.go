@@ -31,7 +31,7 @@ type machine struct {
 
 	disk                             *crashfs.Disk
 	hangsUntil, slowUntil, fullUntil time.Time
-	syncsStallUntil                  time.Time
+	syncsStallUntil, someStallUntil  time.Time
 
 	isTaken    bool // by a fault that ends or pauses the process
 	takenAt    time.Time
@@ -128,6 +128,9 @@ func (m *machine) beforeDiskOperation(op crashfs.Op) error {
 	}
 	if isSync {
 		time.Sleep(time.Until(m.syncsStallUntil))
+	}
+	if time.Now().Before(m.someStallUntil) && oneIn(4) {
+		time.Sleep(time.Until(m.someStallUntil))
 	}
 	time.Sleep(time.Until(m.hangsUntil))
 	if op.Grows && time.Now().Before(m.fullUntil) {
