@@ -87,8 +87,10 @@ func (f files) start(t *testing.T) *server {
 	must(t, err)
 	ended, err := time.Parse(time.RFC3339Nano, string(text))
 	must(t, err)
+	// Clients and the share coordinator take timestamps from the system's clock. The node must not reject them as lying in its future.
+	const anyTimestamp = "log.message.timestamp.after.max.ms=9223372036854775807"
 	c, err := config.Load(config.Options{File: f.path("server.properties"), SecureListeners: true, Overrides: append(f.places(),
-		"listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "barnabas.http.listeners=HTTP://127.0.0.1:0")})
+		"listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "barnabas.http.listeners=HTTP://127.0.0.1:0", anyTimestamp)})
 	must(t, err)
 	n, err := node.Open(t.Context(), node.Options{Config: c, Clock: clock.StartingAt(ended), NoSync: true, Extensions: extensions.All{},
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})

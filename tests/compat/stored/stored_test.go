@@ -167,7 +167,7 @@ func checkGroups(t *testing.T, s *server) {
 	expect(t, "members of modern", s.consumerMembers(t, "modern"), "Stable modern-app orders [0 1]")
 
 	// The share group gets the released record again, and none of the others. A new record shows that no more will come.
-	must(t, s.client(t).ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Value: []byte("new"), Timestamp: firstTimestamp}).FirstErr())
+	must(t, s.client(t).ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Value: []byte("new")}).FirstErr())
 	var delivered []string
 	for _, r := range poll(t, s.client(t, kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs")), 2) {
 		delivered = append(delivered, string(r.Value))
