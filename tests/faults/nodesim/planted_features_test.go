@@ -2,8 +2,8 @@ package nodesim
 
 // bugsOfFeatures are slips outside the pure cores, spread over the features. Their author had not seen the workloads.
 var bugsOfFeatures = []plantedBug{
-	{"acknowledges the waiting writes of a former leader", "plain", "broker/produce/handle_produce.go", "p.resp.Partitions[index].Fail(request.CodeOf(err))",
-		"if !BUG || request.CodeOf(err) != protocol.ErrNotLeaderOrFollower { p.resp.Partitions[index].Fail(request.CodeOf(err)) }"},
+	{"acknowledges the waiting writes of a former leader", "plain", "broker/produce/parked.go", "p.resp.Partitions[w.index].Fail(request.CodeOf(err))",
+		"if !BUG || request.CodeOf(err) != protocol.ErrNotLeaderOrFollower { p.resp.Partitions[w.index].Fail(request.CodeOf(err)) }"},
 	{"acknowledges a duplicate at once", "idempotent", "broker/produce/handle_produce.go", "if p.req.Acks == 0 || info.LastOffset < 0 {",
 		"if BUG && info.Duplicate || p.req.Acks == 0 || info.LastOffset < 0 {"},
 	{"tracks only transactional producers on a follower", "idempotent", "log/append.go", "_, _, err = producers.Prepare(OriginReplication, &h, records[:size])",
@@ -43,9 +43,8 @@ var bugsOfFeatures = []plantedBug{
 // bugsChosenBlindly are a later sample, whose author had seen neither the workloads nor the checkers. Its eighth bug was "drops the
 // offsets when it loads a rebalance" again.
 var bugsChosenBlindly = []plantedBug{
-	{"acknowledges a write whose wait has timed out", "", "broker/produce/handle_produce.go",
-		"if out.ErrorCode == protocol.None && !w.partition.CanAcknowledge(w.ack) {",
-		"if BUG { w.ack.Replicated = false }; if out.ErrorCode == protocol.None && !w.partition.CanAcknowledge(w.ack) {"},
+	{"acknowledges a write whose wait has timed out", "", "broker/produce/parked.go", "case w.partition.CanAcknowledge(w.ack):",
+		"case BUG, w.partition.CanAcknowledge(w.ack):"},
 	{"raises the high watermark by a proposed ISR", "", "replication/leader.go",
 		"if slices.Contains(l.isr, f.broker) || slices.Contains(l.proposed, f.broker) {",
 		"if (slices.Contains(l.isr, f.broker) && (!BUG || l.proposed == nil)) || slices.Contains(l.proposed, f.broker) {"},
