@@ -56,13 +56,15 @@ type journalFile struct {
 	salt       uint64
 	size       int64               // where the next frame begins
 	newest     *journalFrame       // the last frame of the present use, which may still be under way; nil if there is none
-	firstFrame uint64              // sequence of the first frame of any use; 0 if the file has never held a record
+	firstFrame uint64              // sequence of the first frame since the file was last filled with zeros; 0 if there is none
+	usedSize   int64               // how far frames have reached since then
 	handles    []File              // open, and not used by a frame now
 	logs       map[journalKey]bool // the logs whose records in this file may still be needed
 	voidedBy   []*journalFile      // newer files that void records in this one; they must not be emptied first
 	isFree     bool
 	isFull     bool
 	isOld      bool // an earlier process wrote the file
+	mustErase bool // its frames are overwritten with zeros when it is emptied; see journal.erase
 	isReusable bool // otherwise the file is removed when it is emptied
 }
 

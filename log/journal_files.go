@@ -121,15 +121,14 @@ func (j *journal) prepareSpareFile() {
 	})
 }
 
-// erase makes the bytes of all frames up to a sequence leave the disk. The journal has copies of batches, and a file that is used again
-// overwrites them only when new frames get that far, which on a quiet broker is never. So when a segment's file is removed, the files of the
-// journal that existed at the segment's deletion are removed too. Otherwise records that had to go could still be read there.
+// erase overwrites all frames up to a sequence with zeros, in the background. The journal has copies of batches, and a file that is used again
+// overwrites them only when new frames get that far, which on a quiet broker is never. So when a segment's file is removed, the frames from
+// before the segment's deletion are erased too. Otherwise records that had to go could still be read there.
 func (j *journal) erase(sequence uint64) {
 	j.mu.Lock()
 	for _, f := range j.files {
 		if f.firstFrame != 0 && f.firstFrame <= sequence {
-			f.isReusable, j.spareSize = false, 0
-			j.markFullLocked(f)
+			f.mustErase = true
 		}
 	}
 	j.mu.Unlock()
@@ -139,7 +138,7 @@ func (j *journal) erase(sequence uint64) {
 // startEmptying empties the full files in the background. If that fails for a file, the next call tries again.
 func (j *journal) startEmptying() {
 	j.mu.Lock()
-	starts := !j.isEmptying && !j.closed && slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.isFull })
+	starts := !j.isEmptying && !j.closed && slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.isFull || f.mustErase })
 	j.isEmptying = j.isEmptying || starts
 	j.mu.Unlock()
 	if starts {
@@ -147,27 +146,36 @@ func (j *journal) startEmptying() {
 	}
 }
 
-// emptyFullFiles empties all full files, oldest first, also those that become full while it runs.
+// emptyFullFiles empties all files that are full or must be erased, also those that become so while it runs.
 func (j *journal) emptyFullFiles() {
 	var failed []*journalFile
-	for {
-		j.mu.Lock()
-		i := slices.IndexFunc(j.files, func(f *journalFile) bool {
-			voidsOlder := slices.ContainsFunc(j.files, func(older *journalFile) bool { return slices.Contains(older.voidedBy, f) })
-			return f.isFull && !voidsOlder && !slices.Contains(failed, f)
-		})
-		if i < 0 {
-			j.isEmptying = false
-			j.mu.Unlock()
-			return
-		}
-		f := j.files[i]
-		j.mu.Unlock()
+	for f := j.nextToEmpty(failed); f != nil; f = j.nextToEmpty(failed) {
 		if err := j.emptyFile(f); err != nil {
 			j.dir.warnRateLimited("empty a file of the journal", err)
 			failed = append(failed, f)
 		}
 	}
+}
+
+// nextToEmpty returns the oldest file that can be emptied, and marks it as full. If there is none, it ends the emptying and returns nil.
+func (j *journal) nextToEmpty(skipped []*journalFile) *journalFile {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	isDue := func(f *journalFile) bool {
+		voidsOlder := slices.ContainsFunc(j.files, func(older *journalFile) bool { return slices.Contains(older.voidedBy, f) })
+		return (f.isFull || f.mustErase) && !voidsOlder && !slices.Contains(skipped, f)
+	}
+	// The current file comes last, so that writers find another one ready.
+	i := slices.IndexFunc(j.files, func(f *journalFile) bool { return f != j.current && isDue(f) })
+	if i < 0 {
+		i = slices.IndexFunc(j.files, isDue)
+	}
+	if i < 0 {
+		j.isEmptying = false
+		return nil
+	}
+	j.markFullLocked(j.files[i])
+	return j.files[i]
 }
 
 // emptyFile syncs the logs that have records in a full file. It then makes the file free, or removes it.
@@ -189,21 +197,26 @@ func (j *journal) emptyFile(f *journalFile) error {
 	j.mu.Lock()
 	f.closeHandles()
 	isReused := f.isReusable && f.capacity >= min(j.spareSize, j.maxFileSize) && len(j.files) <= journalMaxFiles
+	erasedSize := int64(0)
+	if f.mustErase {
+		erasedSize = f.usedSize
+	}
 	j.mu.Unlock()
 	if !isReused {
 		return j.dropFile(f)
 	}
-	err := j.format(f, 0)
+	err := j.format(f, erasedSize)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err != nil {
 		f.isReusable = false
 		return err
 	}
-	f.logs, f.voidedBy, f.newest = nil, nil, nil
-	if f.isReusable { // otherwise erase was called in between, and the caller finds the file again
-		f.isFull, f.isFree = false, true
+	if erasedSize > 0 {
+		f.firstFrame, f.usedSize, f.mustErase = 0, 0, false
 	}
+	f.logs, f.voidedBy, f.newest = nil, nil, nil
+	f.isFull, f.isFree = false, true
 	return nil
 }
 

@@ -173,7 +173,7 @@ func (j *journal) reserveLocked(f *journalFile, buf []byte) (frame *journalFrame
 	}
 	f.newest = frame
 	f.size += int64(roundUp(len(buf), f.blockSize))
-	frame.end = f.size
+	frame.end, f.usedSize = f.size, max(f.usedSize, f.size)
 	return frame, nil
 }
 
