@@ -147,7 +147,7 @@ func (m *Manager) RunRetention() {
 // RunRolledFlush syncs the segments that have been rolled. Normally the flushers do this in the background.
 func (m *Manager) RunRolledFlush() {
 	for _, d := range m.dirs {
-		d.syncer.runPending()
+		d.syncer.start()
 		d.flusher.handlePendingRequests()
 	}
 }

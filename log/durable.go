@@ -11,6 +11,12 @@ type durableWaiter struct {
 // once if there is nothing to wait for, and must not block. If another log has replaced this one, the call waits for that log
 // instead. If the records are truncated, done gets [ErrTruncated].
 func (l *Log) WaitDurable(offset int64, done func(error)) {
+	l.QueueSync(offset, done)
+	l.location.Load().dir.syncer.start()
+}
+
+// QueueSync is like [Log.WaitDurable], but the sync may not begin until the caller calls [Manager.StartSyncs].
+func (l *Log) QueueSync(offset int64, done func(error)) {
 	l.mu.Lock()
 	if next := l.successor; next != nil && l.closed.Load() {
 		l.mu.Unlock()
@@ -32,8 +38,13 @@ func (l *Log) WaitDurable(offset int64, done func(error)) {
 	l.mu.Unlock()
 	if !isServed {
 		l.notifyWaiters(ErrClosed)
-	} else if l.manager.opts.NoBackground {
-		l.location.Load().dir.syncer.runPending()
+	}
+}
+
+// StartSyncs begins the syncs that [Log.QueueSync] has queued. It costs almost nothing if there are none.
+func (m *Manager) StartSyncs() {
+	for _, d := range m.dirs {
+		d.syncer.start()
 	}
 }
 
@@ -42,10 +53,13 @@ func (l *Log) startSyncLocked() {
 	end := l.logEndOffset.Load()
 	l.waiters = append(l.waiters, durableWaiter{end, func(error) {}})
 	l.requestSyncLocked(end)
+	if !l.manager.opts.NoBackground { // otherwise the round would run here, and needs mu
+		l.location.Load().dir.syncer.start()
+	}
 }
 
-// requestSyncLocked makes sure that the syncer will call notifyWaiters once the batches below offset are durable. It returns false if the
-// syncer is closed.
+// requestSyncLocked makes sure that the syncer will call notifyWaiters once the batches below offset are durable. The caller then calls
+// syncer.start. It returns false if the syncer is closed.
 func (l *Log) requestSyncLocked(offset int64) bool {
 	isInFrame := l.journaled.segment != nil && l.durableOffset.Load() < offset && offset <= l.journaled.offset
 	if isInFrame || l.syncState != syncIdle {
@@ -81,6 +95,8 @@ func (l *Log) notifyWaiters(err error) {
 	}
 	if !isServed {
 		l.notifyWaiters(ErrClosed)
+	} else if wanted >= 0 {
+		l.location.Load().dir.syncer.start()
 	}
 }
 

@@ -99,7 +99,6 @@ func (f *flusher) requeuePostponed() {
 		l.notifyWaiters(nil)
 	}
 	if f.dir.manager.opts.NoBackground && len(later) > 0 {
-		f.dir.syncer.runPending()
 		f.handlePendingRequests()
 	}
 }

@@ -64,7 +64,7 @@ type journalFile struct {
 	isFree     bool
 	isFull     bool
 	isOld      bool // an earlier process wrote the file
-	mustErase bool // its frames are overwritten with zeros when it is emptied; see journal.erase
+	mustErase  bool // its frames are overwritten with zeros when it is emptied; see journal.erase
 	isReusable bool // otherwise the file is removed when it is emptied
 }
 

@@ -50,6 +50,10 @@ type AppendOptions struct {
 	// Waiter is used if the append has to wait for memory to decompress or compress the batches. It may be nil.
 	Waiter limit.Waiter
 
+	// DefersSync means that the caller calls [Manager.StartSyncs] after its appends. A sync that they need is only queued until then. Otherwise
+	// the first partition of a request would get a sync of its own, and the others would wait for the next one.
+	DefersSync bool
+
 	// Verification is required for a client's transactional batch. It is nil for all other appends.
 	Verification *Verification
 	// TransactionVersion is used only for the append of a commit or abort marker. It is the version of the transaction protocol (KIP-890).

@@ -2,6 +2,7 @@ package log
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,7 +16,8 @@ import (
 //
 // No goroutine runs while no log waits.
 type syncer struct {
-	dir *dataDir
+	dir      *dataDir
+	hasQueue atomic.Bool // queue is not empty; changed with mu held
 
 	mu           sync.Mutex // may be locked while a log's mu is held, but not the other way round
 	queue        []*Log
@@ -78,8 +80,24 @@ func (s *syncer) enqueue(l *Log) bool {
 		return false
 	}
 	s.queue = append(s.queue, l)
-	s.startRoundLocked()
+	s.hasQueue.Store(true)
 	return true
+}
+
+// start begins a round if one is due. With [ManagerOptions.NoBackground], it runs the round itself.
+func (s *syncer) start() {
+	if !s.hasQueue.Load() {
+		return
+	}
+	if s.dir.manager.opts.NoBackground {
+		s.runPending()
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed { // otherwise close has taken care of the queue
+		s.startRoundLocked()
+	}
 }
 
 // startRoundLocked begins a round in a new goroutine, if one is due.
@@ -109,11 +127,9 @@ func (s *syncer) claimRoundLocked() bool {
 
 func (s *syncer) onTimer() {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.timer = nil
-	if !s.closed { // otherwise the round that is under way takes the queue
-		s.startRoundLocked()
-	}
+	s.mu.Unlock()
+	s.start()
 }
 
 // runPending runs the due rounds in the caller's goroutine. It is for [ManagerOptions.NoBackground].
@@ -141,6 +157,7 @@ func (s *syncer) runRound() {
 	s.mu.Lock()
 	logs, previous, ended := s.queue, s.ended, make(chan struct{})
 	s.queue, s.ended = nil, ended
+	s.hasQueue.Store(false)
 	s.mu.Unlock()
 	defer close(ended)
 
@@ -151,6 +168,7 @@ func (s *syncer) runRound() {
 	}
 	s.mu.Lock()
 	s.queue, s.isCollecting = append(left, s.queue...), false
+	s.hasQueue.Store(len(s.queue) > 0)
 	s.startRoundLocked()
 	s.mu.Unlock()
 	for _, l := range others {
@@ -243,6 +261,7 @@ func (s *syncer) syncOwnFiles(l *Log) {
 func (s *syncer) close() {
 	s.mu.Lock()
 	s.closed = true
+	s.startRoundLocked()
 	if s.timer != nil {
 		s.timer.Stop()
 	}

@@ -210,3 +210,42 @@ func TestJournalWorksWithEachKindOfDirectIO(t *testing.T) {
 		wantRange(t, readAll(t, reopen(t, disk.Synced()).Get(testPartition), 1000), 0, 5)
 	}
 }
+
+// The partitions of one request share a sync, however long their appends take.
+func TestQueuedSyncsShareOneFrame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newSlowDisk()
+		m, logs := openPartitions(t, disk, 5, nil)
+		defer kill(m)
+		appendDurably(t, logs[0])
+		before := disk.journalSyncs.Load()
+		results := make(chan error, len(logs))
+		for _, l := range logs {
+			l.QueueSync(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1, func(err error) { results <- err })
+			time.Sleep(slowSync)
+		}
+		m.StartSyncs()
+		for range logs {
+			noError(t, <-results)
+		}
+		if syncs := disk.journalSyncs.Load() - before; syncs != 1 {
+			t.Errorf("%d syncs", syncs)
+		}
+	})
+}
+
+// After a kill, records can be in the page cache alone. A start makes them readable, so it must sync them first.
+func TestStartSyncsWhatAKillHasLeft(t *testing.T) {
+	fsys := newFaultyFS()
+	options := func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" }
+	m, logs := openPartitions(t, fsys, 1, options)
+	appendDurably(t, logs[0])
+	mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
+	kill(m)
+	m, logs = openPartitions(t, fsys, 1, options)
+	defer kill(m)
+	if durable := logs[0].DurableOffset(); durable != 2 {
+		t.Errorf("durable below %d", durable)
+	}
+	wantRange(t, readAll(t, reopen(t, fsys.disk.Synced()).Get(logs[0].Partition()), 1000), 0, 2)
+}

@@ -83,6 +83,17 @@ func (p *Partition) syncEarlierRecords() {
 // startSync requests a sync of all records of a log, and does not wait for it.
 func (p *Partition) startSync(l *log.Log) { l.WaitDurable(l.LogEndOffset(), p.onSynced) }
 
+// syncAppended requests the sync that the commit of new records needs, if any. For isDeferred, see [log.AppendOptions.DefersSync].
+func (p *Partition) syncAppended(isDeferred bool) {
+	switch l := p.log.Load(); {
+	case l == nil, !p.mustSyncToCommit(l):
+	case isDeferred:
+		l.QueueSync(l.LogEndOffset(), p.onSynced)
+	default:
+		p.startSync(l)
+	}
+}
+
 // onSynced is called when a sync of the log has ended. On a leader, it raises the high watermark if that has waited for the sync.
 func (p *Partition) onSynced(err error) {
 	l := p.log.Load()

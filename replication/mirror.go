@@ -81,6 +81,7 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, batches []byte, records in
 	})
 	if after > before {
 		p.onAppended(leaderEpoch, before, int64(len(batches)), records)
+		p.syncAppended(false)
 	}
 	return err
 }

@@ -248,6 +248,7 @@ func (p *Partition) Append(records []byte, requiredAcks int16, opts log.AppendOp
 	info, err := p.append(records, requiredAcks, opts)
 	if err == nil && !info.Duplicate {
 		p.onAppended(info.LeaderEpoch, info.FirstOffset, int64(info.Size), int64(info.RecordCount))
+		p.syncAppended(opts.DefersSync)
 	}
 	return info, err
 }
@@ -294,6 +295,7 @@ func (p *Partition) AppendGroup(group []log.GroupAppend, requiredAcks int16) {
 	}
 	if first >= 0 {
 		p.onAppended(group[first].Info.LeaderEpoch, group[first].Info.FirstOffset, size, records)
+		p.syncAppended(group[first].Options.DefersSync)
 	}
 }
 
@@ -339,14 +341,11 @@ func (p *Partition) mayAppend(role *Role, requiredAcks int16, origin log.AppendO
 	return nil
 }
 
-// onAppended moves the high watermark after an append and wakes the requests that wait for it. It starts the sync that a commit needs.
+// onAppended moves the high watermark after an append and wakes the requests that wait for it.
 func (p *Partition) onAppended(leaderEpoch int32, firstOffset, size, records int64) {
 	p.Traffic.MessagesIn.Add(records)
 	p.Traffic.BytesIn.Add(size)
 	p.stepLeader(leaderEpoch, event{kind: appended, offset: firstOffset}, size)
-	if l := p.log.Load(); l != nil && p.mustSyncToCommit(l) {
-		p.startSync(l)
-	}
 }
 
 // DivergingEpoch returns where a follower's log diverges from the leader's log l, or nil if it does not diverge (KIP-595).

@@ -76,7 +76,7 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 	}
 
 	opts = log.AppendOptions{LeaderEpoch: -1, RequestVersion: p.r.Version, Principal: (*limit.Principal)(&p.r.Session.Principal),
-		Waiter: request.CodecWaiter(p.r)}
+		Waiter: request.CodecWaiter(p.r), DefersSync: true}
 	if isTransactional(asked.Records) {
 		err := protocol.CheckProduceShape(asked.Records, p.r.Version)
 		if err != nil {

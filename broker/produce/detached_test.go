@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -21,7 +22,7 @@ func TestDetachedRequestCountsInTheRequestQuota(t *testing.T) {
 	quotas := quota.NewManager(quota.Options{})
 	app := metadata.QuotaEntity{ClientID: metadata.QuotaName{Set: true, Name: "app"}}
 	quotas.SetLimits(quota.NewLimits(maps.All(map[metadata.QuotaEntity]map[string]float64{app: {"request_percentage": 1}})))
-	h, conn := New(&request.Context{Quotas: quotas}, Options{}), idleConn(t)
+	h, conn := New(&request.Context{Quotas: quotas}, Options{Logs: new(log.Manager)}), idleConn(t)
 	r := &network.Request{Conn: conn, Session: conn.Session(), ClientID: "app", Version: 12}
 	request.ClientOf(r).Context = h.Context
 	c, verified := h.Connect(conn), make(chan verifyResult, 1)

@@ -152,6 +152,7 @@ func (p *produce) appendAll(checked checkedRequest) {
 			}
 		}
 	}
+	p.h.logs.StartSyncs()
 	counts.addTo(&p.h.Metrics)
 	p.endVerifications()
 	if p.req.Acks == 0 {

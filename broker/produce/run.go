@@ -138,6 +138,7 @@ func (c *Connection) Flush() {
 	}
 	c.run = nil
 	run.partition.AppendGroup(run.group, run.acks)
+	c.h.logs.StartSyncs()
 	var counts appendCounts
 	counts.countProduces(run.partition, len(run.produces))
 	for i, p := range run.produces {
