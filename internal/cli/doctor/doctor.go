@@ -300,17 +300,20 @@ func (x *examination) checkStorage() {
 	}
 }
 
-// checkDurability reports whether a power failure can lose acknowledged records.
+// checkDurability reports whether a power failure can lose acknowledged records. The cluster and each topic can override
+// the setting, and doctor does not see that. So the text says so. Otherwise an operator who has turned syncs off for the
+// cluster would be told that they are on.
 func (x *examination) checkDurability() {
 	const key = "barnabas.durable"
-	switch value, _ := x.c.Value(key); value {
+	value, _ := x.c.Value(key)
+	effect := "a power failure can lose acknowledged records that only this broker has, as on Apache Kafka"
+	switch value {
 	case "on":
-		x.add("storage", OK, "", "%s=on: records are on the disk before they are acknowledged", key)
+		effect = "records are on the disk before they are acknowledged"
 	case "auto":
-		x.add("storage", OK, "", "%s=auto: records are on the disk before they are acknowledged while no other replica is in sync", key)
-	default:
-		x.add("storage", OK, "", "%s=off: a power failure can lose acknowledged records that only this broker has, as on Apache Kafka", key)
+		effect = "records are on the disk before they are acknowledged while no other replica is in sync"
 	}
+	x.add("storage", OK, "", "%s=%s, unless the cluster or the topic overrides it: %s", key, value, effect)
 }
 
 // nearestExistingDir returns dir, or the nearest directory above it that exists.
