@@ -62,3 +62,26 @@ func TestRemovedRecordsLeaveTheJournal(t *testing.T) {
 		}
 	}
 }
+
+// A power cut can keep any part of the zeros. If they hit only the record that voids earlier ones, those must not be valid again.
+func TestPowerCutDuringAnEraseRestoresNoTruncatedRecords(t *testing.T) {
+	for n, died := 1, true; died; n++ {
+		fsys := newFaultyFS()
+		m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.journalFileSize = true, 8192 })
+		for range 3 {
+			appendDurably(t, logs[0])
+		}
+		noError(t, errorOf(truncateTo(logs[0], 1)))
+		fsys.dieAfter(n)
+		journal := m.dirs[0].journal
+		journal.erase(journal.sequence.Load())
+		died = fsys.revive()
+		for seed := range uint64(300) {
+			next := reopen(t, fsys.disk.AfterPowerCut(seed))
+			if end := next.Get(logs[0].Partition()).LogEndOffset(); end != 1 {
+				t.Fatalf("change %d, seed %d: the log was truncated to 1, and ends at %d", n, seed, end)
+			}
+		}
+		kill(m)
+	}
+}

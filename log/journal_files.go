@@ -72,6 +72,10 @@ func (j *journal) format(f *journalFile, end int64) error {
 	putJournalHeader(zeros[:f.blockSize], salt)
 	n, err := file.WriteAt(zeros[:f.blockSize], 0)
 	clear(zeros[:f.blockSize])
+	// The frames must be invalid before they are erased. Otherwise a power cut could leave records without the later one that voids them.
+	if err == nil && f.usedSize > 0 && end > 0 {
+		err = vfs.SyncFile(file)
+	}
 	for pos := int64(n); pos < end && err == nil; pos += int64(n) {
 		n, err = file.WriteAt(zeros[:min(zerosSize, roundUp(int(end-pos), f.blockSize))], pos)
 	}
