@@ -99,7 +99,7 @@ func (j *journal) removeOldFiles() {
 // created by the first append, so a power cut can take the whole file.
 func (r *logLoad) isFirstSegmentInJournal() bool {
 	records := r.journal[journalKeyOf(r.log)]
-	return len(records) > 0 && records[0].offset == 0 && r.logStart <= 0 && r.recoveryPoint <= 0
+	return len(records) > 0 && records[0].offset == 0 && r.recoveryPoint <= 0
 }
 
 // restoreFromJournal appends to segment s the batches that it has lost but that are still in the journal. The argument next is the

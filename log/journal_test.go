@@ -262,3 +262,19 @@ func TestFullDiskAddsNoFilesToTheJournal(t *testing.T) {
 		t.Error(cut, err)
 	}
 }
+
+// DeleteRecords syncs only its checkpoint, so a power cut can still take the file of the first segment.
+func TestFirstSegmentIsRestoredAfterDeleteRecords(t *testing.T) {
+	fsys := newFaultyFS()
+	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground = true })
+	defer kill(m)
+	for range 5 {
+		appendDurably(t, logs[0])
+	}
+	logs[0].setHighWatermark(5)
+	noError(t, errorOf(logs[0].DeleteRecordsTo(2)))
+	l := reopen(t, fsys.disk.Synced()).Get(logs[0].Partition())
+	if start, end := l.LocalStartOffset(), l.LogEndOffset(); start != 2 || end != 5 {
+		t.Errorf("the log has the offsets %d to %d, want 2 to 5", start, end)
+	}
+}
