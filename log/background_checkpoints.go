@@ -62,11 +62,20 @@ func (c *dirCheckpoint) writeIfStale() error {
 	if !c.changed.Swap(false) {
 		return nil
 	}
-	err := c.Write(c.entries())
+	err := c.writeEntries(c.entries())
 	if err != nil {
 		c.changed.Store(true)
 	}
 	return err
+}
+
+func (c *dirCheckpoint) writeEntries(entries []checkpoint.PartitionOffset) error {
+	if c == c.dir.logStarts {
+		if err := c.dir.journal.copyLogStarts(entries); err != nil {
+			return err
+		}
+	}
+	return c.Write(entries)
 }
 
 // writeIfStaleOrFail is writeIfStale with the error handling of [dataDir.fail].

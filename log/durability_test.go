@@ -160,11 +160,11 @@ func TestManyLogsShareTheirSyncs(t *testing.T) {
 		appendNumbersUpTo(t, l, 2)
 		changes = append(changes, StartChange{Log: l, Offset: 1})
 	}
-	wantSyncs("DeleteRecords", 2, func() { RaiseLocalStartOffsets(changes) })
+	wantSyncs("DeleteRecords", 4, func() { RaiseLocalStartOffsets(changes) }) // the checkpoint and its copy
 	kill(m)
-	wantSyncs("a start after a kill", 9, func() { m = open() })
+	wantSyncs("a start after a kill", 10, func() { m = open() })
 	wantSyncs("a shutdown", 9, func() { noError(t, m.Close(context.Background())) })
-	wantSyncs("a start after a shutdown", 4, func() { m = open() })
+	wantSyncs("a start after a shutdown", 6, func() { m = open() })
 	wantSyncs("a deletion", 1, func() { noError(t, m.Delete(partitions...)) })
 }
 

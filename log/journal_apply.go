@@ -83,7 +83,11 @@ func (m *Manager) finishApply(d *dataDir) error {
 	for _, l := range m.currentAndFutureLogs() {
 		errs = append(errs, l.Err())
 	}
-	errs = append(errs, d.replaceCheckpoints())
+	err := d.replaceCheckpoints()
+	if err == nil { // the copy of the log start offsets is no longer needed
+		err = d.journal.removeDirIfNoRecords()
+	}
+	errs = append(errs, err)
 	entries, err := m.opts.FS.ReadDir(d.path)
 	if err == nil && containsJournal(entries) {
 		err = fmt.Errorf("%s still has its journal, which may hold the only copy of records", d.path)

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -162,5 +163,56 @@ func TestApplyingTheJournalOnAFullDiskKeepsDeletedTopics(t *testing.T) {
 	t.Log(err)
 	if kept := testManager(t, dir, nil).KeptLogs(); len(kept) != 1 {
 		t.Errorf("%d logs are kept, want 1", len(kept))
+	}
+}
+
+// failApacheStart leaves what Apache Kafka on ZooKeeper writes to each data directory after it has refused to start.
+func failApacheStart(t *testing.T, dir string) {
+	for _, name := range []string{RecoveryPointCheckpointName, LogStartCheckpointName} {
+		noError(t, os.WriteFile(filepath.Join(dir, name), []byte("0\n0\n"), 0o644))
+	}
+}
+
+// Without a synced write, the directory is like one whose neighbour has the journal that Apache Kafka refuses.
+func TestDeletedRecordsStayDeletedAfterAFailedStartOfApacheKafka(t *testing.T) {
+	for _, c := range []struct{ isSynced, isApplied bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
+		dir := t.TempDir()
+		m := testManager(t, dir, nil)
+		l := testLog(t, m, nil)
+		mustAppend(t, l, testBatch(t, 1, 100, 1))
+		mustAppend(t, l, testBatch(t, 1, 100, 1))
+		if c.isSynced {
+			appendDurably(t, l)
+		}
+		l.setHighWatermark(2)
+		noError(t, errorOf(l.DeleteRecordsTo(1)))
+		for range 2 { // a start must keep the protection
+			kill(m)
+			failApacheStart(t, dir)
+			if c.isApplied {
+				noError(t, errorOf(applyJournal(t, dir)))
+				expectJournal(t, dir, false)
+			}
+			m = testManager(t, dir, nil)
+			if start := m.Get(testPartition).LocalStartOffset(); start != 1 {
+				t.Fatalf("%+v: the log starts at %d, want 1", c, start)
+			}
+		}
+		noError(t, m.Close(t.Context()))
+		expectJournal(t, dir, false)
+	}
+}
+
+// Apache Kafka 2.8 also leaves the marker of a clean shutdown, although it has loaded no log.
+func TestJournalOutlastsTheMarkerOfAFailedStart(t *testing.T) {
+	dir, _ := cutPowerWithJournal(t)
+	failApacheStart(t, dir)
+	noError(t, os.WriteFile(filepath.Join(dir, checkpoint.CleanShutdownName), nil, 0o644))
+	m := testManager(t, dir, nil)
+	if end := m.Get(testPartition).LogEndOffset(); end != 5 || m.WasClean() {
+		t.Errorf("the log ends at %d, want 5; clean: %v", end, m.WasClean())
+	}
+	if _, err := os.Stat(filepath.Join(dir, checkpoint.CleanShutdownName)); !isNotExist(err) {
+		t.Errorf("the marker after the start: %v", err)
 	}
 }

@@ -85,14 +85,22 @@ func (j *journal) read(paths []string) (map[journalKey][]journalRecord, error) {
 // removeOldFiles ends a start: it removes the files that an earlier process has left, and the directory if no file has to stay.
 func (j *journal) removeOldFiles() {
 	j.emptyFullFiles()
+	if j.hasLogStarts() {
+		return
+	}
+	if err := j.removeDirIfNoRecords(); err != nil {
+		j.dir.warnRateLimited("remove the journal", err)
+	}
+}
+
+// removeDirIfNoRecords removes the journal's directory, unless a file with records has to stay.
+func (j *journal) removeDirIfNoRecords() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if len(j.files) > 0 {
-		return
+		return nil
 	}
-	if err := j.removeDir(); err != nil {
-		j.dir.warnRateLimited("remove the journal", err)
-	}
+	return j.removeDir()
 }
 
 // isFirstSegmentInJournal reports whether the journal has the batches with which the log began. The file of a log's first segment is

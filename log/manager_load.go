@@ -144,7 +144,6 @@ func (r *dirLoad) readDirStateFiles() error {
 	if err != nil {
 		return err
 	}
-	r.clean, r.stoppedEpoch = clean, epoch
 	entries, err := fsys.ReadDir(d.path)
 	if err != nil {
 		return err
@@ -172,6 +171,15 @@ func (r *dirLoad) readDirStateFiles() error {
 	// Another program that has written the recovery points may have changed the logs too, which makes the progress file and
 	// the journal stale. See [dataDir.replaceCheckpoints].
 	others := !isOurs && len(r.recoveryPoints) > 0
+	// Apache Kafka 2.8 writes the marker even after it has refused to start beside the journal. It has loaded no log then.
+	hasJournalDir := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == JournalDirName })
+	if clean && hasJournalDir && !isOurs && !others {
+		if err := removeIfExists(fsys, filepath.Join(d.path, checkpoint.CleanShutdownName)); err != nil {
+			return err
+		}
+		clean, epoch = false, -1
+	}
+	r.clean, r.stoppedEpoch = clean, epoch
 	// Remove the outdated journal and progress files. If Apache Kafka has run on this directory, it has left them in place,
 	// and they would appear valid again as soon as this program writes the recovery point checkpoint.
 	if clean || others {
@@ -208,7 +216,9 @@ func (r *dirLoad) readDirStateFiles() error {
 	if isOurs {
 		r.own = extractOwnEntries(r.recoveryPoints)
 	}
-	r.logStarts, _ = r.readCheckpoint(d.logStarts.File)
+	if r.logStarts, isOurs = r.readCheckpoint(d.logStarts.File); !isOurs && d.journal.hasLogStarts() {
+		r.logStarts, _ = r.readCheckpoint(d.journal.logStarts())
+	}
 	r.highWatermarks, _ = r.readCheckpoint(d.highWatermarks.File)
 	if !clean {
 		r.compacted, _ = r.readCheckpoint(checkpoint.NewFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))

@@ -1,0 +1,38 @@
+package log
+
+import (
+	"path/filepath"
+
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+)
+
+// Apache Kafka on ZooKeeper runs its shutdown even after it has refused to start beside the [journal]. It has loaded no log then, so it
+// empties the log start offset checkpoints of all its data directories. Records that DeleteRecords has removed would be readable again.
+// So the journal's directory has a copy of that checkpoint. The copy cannot be outdated, because Apache Kafka does not run while it exists.
+
+func (j *journal) logStartsPath() string { return filepath.Join(j.path(), LogStartCheckpointName) }
+
+func (j *journal) hasLogStarts() bool {
+	_, err := j.fs().Stat(j.logStartsPath())
+	return !isNotExist(err)
+}
+
+// logStarts returns the copy of the log start offset checkpoint. Its file need not exist.
+func (j *journal) logStarts() *checkpoint.File { return checkpoint.NewFile(j.fs(), j.logStartsPath()) }
+
+// copyLogStarts writes the copy. It is called before the checkpoint itself is written, whose sync of the data directory also makes the
+// name of the journal's directory durable.
+func (j *journal) copyLogStarts(entries []checkpoint.PartitionOffset) error {
+	if len(entries) == 0 && !j.hasLogStarts() {
+		return nil
+	}
+	err := j.fs().MkdirAll(j.path(), 0o755)
+	if err == nil {
+		err = j.logStarts().Write(entries)
+	}
+	if vfs.IsDiskFull(err) && !j.hasLogStarts() {
+		return nil // an unchanged checkpoint needs no space, and a start or a shutdown on a full disk relies on that
+	}
+	return err
+}
