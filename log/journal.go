@@ -71,10 +71,13 @@ type journalFile struct {
 const (
 	// JournalDirName is the subdirectory of a data directory that holds the journal. Apache Kafka cannot apply a journal, and would serve logs
 	// that lack acknowledged records. But it refuses to start if it finds a directory that is not named like a partition, and its error
-	// message shows this name.
-	JournalDirName = journalPrefix + "unapplied"
+	// message shows this name. The name is not hidden, because a copy of the data directory by "cp DIR/*" would then lack these records.
+	JournalDirName = "barnabas-journal-unapplied"
 	// The files of version 1 lie in the data directory itself. Their names are this prefix and a number.
 	journalPrefix = ".barnabas-journal-"
+	// A program that knows only version 1 would ignore JournalDirName after a downgrade, and lose its records. So this empty directory stands
+	// beside it. Such a program takes it for a file of its journal, and does not start because it cannot read that file.
+	journalGuardName = "." + JournalDirName
 
 	// The first file is small, so that a quiet broker needs little space. Two files suffice unless the disk is slow.
 	journalMinFileSize = 1 << 20

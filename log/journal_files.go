@@ -1,7 +1,6 @@
 package log
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -32,7 +31,7 @@ func (j *journal) createFile(size int64) (*journalFile, error) {
 	if total, usable := j.dir.totalAndFreeBytes(); total > 0 {
 		size = min(size, max(usable/64, journalMinFileSize/16))
 	}
-	if err := j.fs().MkdirAll(j.path(), 0o755); err != nil {
+	if err := j.createDir(); err != nil {
 		return nil, err
 	}
 	f := &journalFile{path: filepath.Join(j.path(), strconv.FormatInt(j.lastName.Add(1), 10)), capacity: size, isFree: true, isReusable: true}
@@ -253,14 +252,31 @@ func (j *journal) removeFile(f *journalFile) error {
 	return j.fs().SyncDir(filepath.Dir(f.path))
 }
 
-// removeDir removes the journal's directory, if it exists. The caller knows that no file in it is needed, and that none is being created.
+// createDir creates the journal's directory and its guard, unless they exist. The caller syncs the data directory.
+func (j *journal) createDir() error {
+	if err := j.fs().MkdirAll(filepath.Join(j.dir.path, journalGuardName), 0o755); err != nil {
+		return err
+	}
+	return j.fs().MkdirAll(j.path(), 0o755)
+}
+
+// removeDir removes the journal's directory and its guard, if they exist. The caller knows that no file in it is needed, and that none is
+// being created.
 func (j *journal) removeDir() error {
-	if _, err := j.fs().Stat(j.path()); isNotExist(err) {
+	isChanged := false
+	for _, path := range []string{j.path(), filepath.Join(j.dir.path, journalGuardName)} {
+		if _, err := j.fs().Stat(path); isNotExist(err) {
+			continue
+		}
+		if err := j.fs().RemoveAll(path); err != nil {
+			return err
+		}
+		isChanged = true
+	}
+	if !isChanged {
 		return nil
 	}
-	removeErr := j.fs().RemoveAll(j.path())
-	syncErr := j.fs().SyncDir(j.dir.path)
-	return cmp.Or(removeErr, syncErr)
+	return j.fs().SyncDir(j.dir.path)
 }
 
 // closeHandles closes the handles that no frame uses. The caller holds journal.mu.

@@ -27,7 +27,7 @@ func (j *journal) copyLogStarts(entries []checkpoint.PartitionOffset) error {
 	if len(entries) == 0 && !j.hasLogStarts() {
 		return nil
 	}
-	err := j.fs().MkdirAll(j.path(), 0o755)
+	err := j.createDir()
 	if err == nil {
 		err = j.logStarts().Write(entries)
 	}

@@ -15,12 +15,12 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-func isJournal(name string) bool { return strings.HasPrefix(name, journalPrefix) }
+func isJournal(name string) bool { return name == JournalDirName || strings.HasPrefix(name, journalPrefix) }
 
 // list returns the paths of the journal's files of both versions. entries are those of the data directory.
 func (j *journal) list(entries []fs.DirEntry) (paths []string, err error) {
 	for _, e := range entries {
-		if isJournal(e.Name()) && e.Name() != JournalDirName {
+		if strings.HasPrefix(e.Name(), journalPrefix) && e.Name() != journalGuardName {
 			paths = append(paths, filepath.Join(j.dir.path, e.Name()))
 		}
 	}

@@ -43,7 +43,7 @@ func (f countingFile) Sync() error {
 		<-*hold
 	}
 	f.fs.mu.Lock()
-	if strings.Contains(f.name, journalPrefix) {
+	if strings.Contains(f.name, JournalDirName) {
 		f.fs.journal++
 	} else if strings.HasSuffix(f.name, logSuffix) {
 		f.fs.logs++
@@ -172,9 +172,31 @@ func TestCleanShutdownRemovesTheJournal(t *testing.T) {
 	if err := m.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := fsys.Stat("/d/" + JournalDirName); !isNotExist(err) {
-		t.Errorf("a clean stop leaves the directory of the journal: %v", err)
+	if entries, err := fsys.ReadDir("/d"); err != nil || containsJournal(entries) {
+		t.Errorf("a clean stop leaves %v, %v", entries, err)
 	}
+}
+
+// A copy by "cp -a DIR/* NEW" has no hidden files. It must still have the records that only the journal has.
+func TestCopyWithoutHiddenFilesHasAllRecords(t *testing.T) {
+	fsys := newFaultyFS()
+	m, logs := openPartitions(t, fsys, 1, nil)
+	defer kill(m)
+	for range 3 {
+		appendDurably(t, logs[0])
+	}
+	disk := fsys.disk.Synced()
+	if info, err := disk.Stat("/d/" + journalGuardName); err != nil || !info.IsDir() || !strings.HasPrefix(info.Name(), journalPrefix) {
+		t.Errorf("nothing stops a program that knows only version 1: %v", err)
+	}
+	entries, err := disk.ReadDir("/d")
+	noError(t, err)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), ".") {
+			noError(t, disk.RemoveAll("/d/"+e.Name()))
+		}
+	}
+	wantRange(t, readAll(t, reopen(t, disk).Get(logs[0].Partition()), 1000), 0, 3)
 }
 
 // journalFiles returns the paths of the journal's files in a data directory.

@@ -156,7 +156,7 @@ func TestJournalIsNotAppliedOverAnotherHistory(t *testing.T) {
 				want = int64(tt.kept + tt.appended)
 			}
 			wantRange(t, readAll(t, testManager(t, dir, func(o *ManagerOptions) { o.BootID = "boot-2" }).Get(testPartition), 1000), 0, want)
-			if left, _ := filepath.Glob(filepath.Join(dir, journalPrefix+"*")); len(left) > 0 {
+			if left, _ := filepath.Glob(filepath.Join(dir, "*journal*")); len(left) > 0 {
 				t.Errorf("the start leaves %q", left)
 			}
 		})

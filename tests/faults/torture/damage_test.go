@@ -67,7 +67,7 @@ func damagesOf() map[string][]string {
 		powerCut: slices.Collect(maps.Keys(operations)),
 	}
 	if *durable {
-		of[".barnabas-journal-unapplied/1"] = all // the first file of the journal
+		of["barnabas-journal-unapplied/1"] = all // the first file of the journal
 	}
 	return of
 }
