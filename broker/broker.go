@@ -116,6 +116,8 @@ type Broker struct {
 	review     *tracking.Review
 	budget     *limit.Budget // for the state of all coordinators
 
+	backFromCrash time.Time // when the broker began to serve after an unclean shutdown; zero after a clean one
+
 	monitors sync.WaitGroup // counts the goroutines that run drift, tenants, survey and the log of requests
 
 	live atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top

@@ -304,6 +304,7 @@ func (b *Broker) buildCoordinators() {
 		WaitForTopic:  b.admin.WaitForTopic,
 		CreateTopics:  b.admin.CreateInBackground,
 		FormerOffsets: b.opts.FormerOffsets,
+		BackFromCrash: func() time.Time { return b.backFromCrash },
 	})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{
 		Config:          b.transactionConfig(c),

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/lifecycle"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -40,6 +41,9 @@ func (b *Broker) Start(ctx context.Context) error {
 	}
 	if b.opts.OnServing != nil {
 		b.opts.OnServing(b)
+	}
+	if !b.logs.WasClean() {
+		b.backFromCrash = time.Now()
 	}
 	b.security.Start()
 	b.Sockets.Serve()

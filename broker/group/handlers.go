@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -23,6 +24,8 @@ type HandlerOptions struct {
 	// FetchedBy stores, for each key of the map, the offset up to which the open connections of a client have fetched. It leaves an
 	// entry unchanged if that is not known. The client is a [reading.Client].Key. It may be nil.
 	FetchedBy func(client uint64, next map[protocol.TopicPartition]int64)
+	// BackFromCrash returns when this broker began to serve after an unclean shutdown, or the zero time after a clean one.
+	BackFromCrash func() time.Time
 }
 
 // Handlers serves the APIs about groups: it authorizes, finds the topics that a request names, and

@@ -24,8 +24,8 @@ import (
 const (
 	// epochEndWait is how long a check waits for the leaders.
 	epochEndWait = 2 * time.Second
-	// leaderWait is how long OffsetFetch fails for an offset whose leader does not respond. A consumer starts only when it has the offsets
-	// of all its partitions. So without a limit, one offline partition would keep it from reading the others.
+	// leaderWait is how long OffsetFetch fails for an offset that cannot be checked. A consumer starts only when it has the offsets
+	// of all its partitions. So without a limit, one partition would keep it from reading the others.
 	leaderWait = 30 * time.Second
 	// comparePause is the pause before a leader is asked again in the background.
 	comparePause = 500 * time.Millisecond
@@ -153,7 +153,6 @@ func (c *Coordinator) compareAll(ctx context.Context, groupID string) {
 		waiting, cancel := context.WithTimeout(ctx, epochEndWait)
 		checks, _ := c.findChecks(groupID, partitions, isUncompared)
 		unanswered, postponed := c.askLeaders(groupID, checks)(waiting)
-		isOffline := func(e epochEnd) bool { return errors.Is(e.err, protocol.ErrLeaderNotAvailable) }
 		failed = append(slices.DeleteFunc(unanswered, isOffline), postponed...)
 		cancel()
 		if len(failed) > 0 && pace.Sleep(ctx, comparePause) != nil {
@@ -161,6 +160,8 @@ func (c *Coordinator) compareAll(ctx context.Context, groupID string) {
 		}
 	}
 }
+
+func isOffline(e epochEnd) bool { return errors.Is(e.err, protocol.ErrLeaderNotAvailable) }
 
 // takeUncompared returns the partitions for a group's next check. If there are none, the caller's goroutine must end.
 func (s *stampChecks) takeUncompared(groupID string, failed []epochEnd) []partitionKey {
@@ -234,8 +235,7 @@ func (h *Handlers) beginStampChecks(r *network.Request, req *kmsg.OffsetFetchReq
 			if len(failed) == 0 || partitions == nil {
 				return
 			}
-			isRecent := h.groups.checks.noteOutages(failed, time.Now())
-			if isRecent {
+			if h.shouldAwaitLeaders(failed) {
 				codes[groupID] = protocol.ErrCoordinatorLoadInProgress // all clients retry after it
 			} else if h.groups.uncheckedWarnings.Allow() {
 				h.groups.logger.Warn("a group gets an offset whose partition has no leader; if the log has lost records, the group can skip new ones",
@@ -253,6 +253,16 @@ func (h *Handlers) beginStampChecks(r *network.Request, req *kmsg.OffsetFetchReq
 		}
 		return codes
 	}
+}
+
+// shouldAwaitLeaders reports whether an OffsetFetch must fail because of failed checks.
+//
+// After a power cut of the whole cluster, the brokers return one by one, and all consumers ask for their offsets just then. At other
+// times nothing says that an offline partition returns soon, and applications rely on reading their other partitions meanwhile.
+func (h *Handlers) shouldAwaitLeaders(failed []epochEnd) bool {
+	now := time.Now()
+	isSilent := h.groups.checks.noteOutages(slices.DeleteFunc(slices.Clone(failed), isOffline), now)
+	return isSilent || now.Sub(h.opts.BackFromCrash()) < leaderWait
 }
 
 // askedPartitions returns the partitions that a request names and may see, by group, with nil for all partitions. It leaves out a group

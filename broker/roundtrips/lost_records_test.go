@@ -273,26 +273,50 @@ func TestOffsetBeyondLogSurvivesFailover(t *testing.T) {
 	})
 }
 
-func TestOffsetOfOfflinePartitionWaitsForLimitedTime(t *testing.T) {
+// A consumer starts only when it has all its offsets, so an error would keep it from its healthy partitions too.
+func TestOffsetOfOfflinePartitionIsReturnedAtOnce(t *testing.T) {
 	inClusterWith(t, []string{syncing}, func(c *cluster) {
 		far := c.otherThanController()
-		offline, online := c.createUnsynced("offline", [][]int32{{far}}), c.createUnsynced("online", [][]int32{{1}})
+		offline := c.createUnsynced("offline", [][]int32{{far}})
 		c.appendRecords(offline, 10)
-		c.appendRecords(online, 10)
 		group := c.commitAt(1, offline, 10)
-		c.dial(1).call(commitOf(group, online, 5))
 		c.settle()
+		defer c.silence(far)()
+		c.awaitLeader(offline.Name, metadata.NoLeader)
+
+		if _, code, _ := c.dial(1).try(offsetFetchOf(group, offline)); code != protocol.None {
+			c.t.Fatalf("OffsetFetch gets %v", code)
+		}
+		c.expectOffset("offline partition", group, offline, 10)
+	})
+}
+
+func TestOffsetOfOfflinePartitionWaitsAfterPowerCut(t *testing.T) {
+	inClusterWith(t, []string{syncing}, func(c *cluster) {
+		topics := map[int32]*metadata.Topic{}
+		group := c.nameAt(1)
+		c.reassign(metadata.OffsetsTopic, 1)
+		for broker := int32(1); broker <= 3; broker++ {
+			topics[broker] = c.createUnsynced(fmt.Sprint("events", broker), [][]int32{{broker}})
+			c.appendRecords(topics[broker], 10)
+			c.syncDisks()
+			c.dial(1).call(commitOf(group, topics[broker], 10))
+		}
+		c.settle()
+		c.cutPower()
+		far := c.otherThanController()
+		offline := topics[far]
 		defer c.silence(far)()
 		c.awaitLeader(offline.Name, metadata.NoLeader)
 
 		if _, code, _ := c.dial(1).try(offsetFetchOf(group, offline)); code != protocol.ErrCoordinatorLoadInProgress {
 			c.t.Errorf("an offset that cannot be checked gets %v", code)
 		}
-		c.expectOffset("another partition", group, online, 5)
-		if all := c.dial(1).call(&kmsg.OffsetFetchRequest{Version: 7, Group: group}).(*kmsg.OffsetFetchResponse); len(all.Topics) != 2 {
+		c.expectOffset("another partition", group, topics[1], 10)
+		if all := c.dial(1).call(&kmsg.OffsetFetchRequest{Version: 7, Group: group}).(*kmsg.OffsetFetchResponse); len(all.Topics) != 3 {
 			c.t.Errorf("a tool gets %+v", all.Topics)
 		}
-		time.Sleep(30 * time.Second)
+		time.Sleep(10 * time.Second)
 		c.expectOffset("after the wait", group, offline, 10)
 	})
 }
