@@ -1,5 +1,11 @@
 package log
 
+import (
+	"cmp"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+)
+
 // durableWaiter is a call of WaitDurable whose callback has not run yet.
 type durableWaiter struct {
 	offset int64
@@ -129,31 +135,89 @@ func (l *Log) syncBatches() error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	truncations := l.truncations.Load()
-	segments, end, size := l.segmentsAndEnd()
-	from := l.syncedOffset.Load()
-	if end <= from {
-		return nil
-	}
-	newFiles := false
-	for _, s := range segments[max(0, segments.floor(from)):] {
-		newFiles = newFiles || s.baseOffset >= from
+	b := l.beginBatchSync()
+	for _, s := range b.segments {
 		if err := l.syncSegment(s); err != nil {
 			return err
 		}
 	}
-	if newFiles || l.needsDirSync() {
+	if len(b.segments) > 0 && (b.hasNewFiles || l.needsDirSync()) {
 		if err := l.syncLogDir(); err != nil {
 			return err
 		}
 	}
+	b.finish()
+	return nil
+}
+
+// batchSync is what a sync of a log's batches covers: those that the log had when the sync began.
+type batchSync struct {
+	log         *Log
+	truncations uint32
+	segments    segmentList // those with unsynced batches; empty if there are none
+	hasNewFiles bool        // the name of one of them may not be durable yet
+	end         journalCursor
+}
+
+func (l *Log) beginBatchSync() batchSync {
+	b := batchSync{log: l, truncations: l.truncations.Load()}
+	segments, end, size := l.segmentsAndEnd()
+	if from := l.syncedOffset.Load(); from < end {
+		b.segments = segments[max(0, segments.floor(from)):]
+		b.hasNewFiles = segments.active().baseOffset >= from
+		b.end = journalCursor{segments.active(), end, size}
+	}
+	return b
+}
+
+// finish records that the batches are synced, unless the log has been truncated since the sync began.
+func (b *batchSync) finish() {
+	l := b.log
 	l.mu.Lock()
-	if l.truncations.Load() == truncations && end > l.syncedOffset.Load() {
-		l.raiseSyncedOffsetLocked(end)
-		if end == l.durableOffset.Load() && end >= l.journaled.offset {
-			l.journaled = journalCursor{segments.active(), end, size}
+	defer l.mu.Unlock()
+	if l.truncations.Load() != b.truncations || b.end.offset <= l.syncedOffset.Load() {
+		return
+	}
+	l.raiseSyncedOffsetLocked(b.end.offset)
+	if b.end.offset == l.durableOffset.Load() && b.end.offset >= l.journaled.offset {
+		l.journaled = b.end
+	}
+}
+
+// syncBatchesTogether is [Log.syncBatches] for many logs, by the function syncAll that syncs their whole file system.
+func (d *dataDir) syncBatchesTogether(logs []*Log, syncAll func() error) (first error) {
+	syncs := make([]batchSync, len(logs))
+	for i, l := range logs {
+		syncs[i] = l.beginBatchSync()
+	}
+	if err := syncAll(); err != nil {
+		return d.fail("sync the logs", err)
+	}
+	for _, b := range syncs {
+		// The sync of a file system misses a write error if another process has synced it first, and before Linux 5.8 it misses all. The
+		// handle of the segment still gets the error.
+		err := b.log.Err()
+		for _, s := range b.segments {
+			if err == nil {
+				err = b.log.syncSegmentBy(s, checkWriteback)
+			}
+		}
+		if err != nil {
+			failure := b.log.fail("sync", err)
+			first = cmp.Or(first, failure)
+			continue
+		}
+		b.finish()
+	}
+	return first
+}
+
+// checkWriteback returns the error of an earlier write of the file to the disk, if the system can tell. It writes nothing itself.
+func checkWriteback(f File) error {
+	if checker, ok := f.(interface{ WritebackError() error }); ok {
+		if err := checker.WritebackError(); err != nil {
+			return &vfs.SyncError{Err: err}
 		}
 	}
-	l.mu.Unlock()
 	return nil
 }

@@ -201,10 +201,12 @@ func (d *dataDir) flushInactiveLogs(ctx context.Context, logs []*Log, sharedFrom
 }
 
 // A sync of the whole file system also writes the unsynced records of all other logs. That is no extra work at a start or
-// a shutdown, but it is when logs are created, so a creation needs more logs to use it.
+// a shutdown, but it is when logs are created, so a creation needs more logs to use it. The journal needs still more, because its files
+// are emptied all the time, and each log then costs only one sync.
 const (
 	sharedSyncFrom         = 32
 	sharedCreationSyncFrom = 256
+	sharedJournalSyncFrom  = 1024
 )
 
 // fileSystemSyncFunc returns a function that syncs the directory's whole file system, if count is at least from. It returns nil
@@ -261,7 +263,9 @@ func (l *Log) isSegmentGone(s *segment) bool {
 }
 
 // syncSegment syncs a segment's batches. A segment that has been deleted or replaced needs no sync.
-func (l *Log) syncSegment(s *segment) error {
+func (l *Log) syncSegment(s *segment) error { return l.syncSegmentBy(s, vfs.SyncFile) }
+
+func (l *Log) syncSegmentBy(s *segment, sync func(File) error) error {
 	if s.size.Load() == 0 {
 		return nil
 	}
@@ -273,7 +277,7 @@ func (l *Log) syncSegment(s *segment) error {
 		return err
 	}
 	defer o.file.release()
-	return s.sync(o.file.f)
+	return s.sync(o.file.f, sync)
 }
 
 const (

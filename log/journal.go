@@ -141,12 +141,11 @@ func (j *journal) markFullLocked(f *journalFile) {
 	}
 }
 
-// voidLogRecords voids all journal records of a log, so that a start does not restore them. It is called before the log is truncated
-// or leaves the directory. The caller holds the log's mu and has set Log.truncating. If the log keeps batches that are
-// durable only in the journal, the caller must sync them first.
-func (j *journal) voidLogRecords(l *Log) error {
-	key := journalKeyOf(l)
-	frame, err := j.reserveVoid(key)
+// voidLogRecords voids all journal records of logs by one frame, so that a start does not restore them. It is called before the logs are
+// truncated or leave the directory. The caller has set Log.truncating, and holds a log's mu unless the log is closed. If a log keeps batches
+// that are durable only in the journal, the caller must sync them first.
+func (j *journal) voidLogRecords(logs ...*Log) error {
+	frame, err := j.reserveVoid(logs)
 	if frame == nil {
 		return err
 	}
@@ -155,15 +154,23 @@ func (j *journal) voidLogRecords(l *Log) error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.forgetLocked(key)
+	for _, l := range logs {
+		j.forgetLocked(journalKeyOf(l))
+	}
 	return nil
 }
 
-// reserveVoid returns a frame that voids the records of a log, or nil if the log has none.
-func (j *journal) reserveVoid(key journalKey) (frame *journalFrame, err error) {
+// reserveVoid returns a frame that voids the records of the logs, or nil if they have none.
+func (j *journal) reserveVoid(logs []*Log) (frame *journalFrame, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if !j.hasLiveRecordsLocked(key) {
+	var keys []journalKey
+	for _, l := range logs {
+		if key := journalKeyOf(l); j.hasLiveRecordsLocked(key) {
+			keys = append(keys, key)
+		}
+	}
+	if len(keys) == 0 {
 		return nil, nil
 	}
 	if j.closed {
@@ -176,9 +183,12 @@ func (j *journal) reserveVoid(key journalKey) (frame *journalFrame, err error) {
 			return nil, err
 		}
 	}
-	// A start may find the frame even if its sync fails. So the order in which the files are emptied is fixed now.
-	j.orderBeforeLocked(key, f)
-	return j.reserveLocked(f, appendJournalRecordHeader(j.newFrameBuffer(journalRecordSize), journalRecord{key: key, voids: true}, 0))
+	buf := j.newFrameBuffer(int64(len(keys)) * journalRecordSize)
+	for _, key := range keys {
+		j.orderBeforeLocked(key, f) // now, because a start may find the frame even if its sync fails
+		buf = appendJournalRecordHeader(buf, journalRecord{key: key, voids: true}, 0)
+	}
+	return j.reserveLocked(f, buf)
 }
 
 // orderBeforeLocked makes sure that the files with records of a log are emptied before the file that voids these records.

@@ -225,6 +225,9 @@ func (j *journal) emptyFile(f *journalFile) error {
 
 func (j *journal) syncLogs(named map[journalKey]bool) error {
 	logs := slices.DeleteFunc(j.dir.logs(), func(l *Log) bool { return !named[journalKeyOf(l)] })
+	if syncAll := j.dir.fileSystemSyncFunc(len(logs), sharedJournalSyncFrom); syncAll != nil {
+		return j.dir.syncBatchesTogether(logs, syncAll)
+	}
 	return j.dir.manager.inParallel(context.Background(), logs, func(l *Log) error {
 		if err := l.syncBatches(); err != nil {
 			return l.fail("sync", err)

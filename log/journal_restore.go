@@ -15,7 +15,9 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-func isJournal(name string) bool { return name == JournalDirName || strings.HasPrefix(name, journalPrefix) }
+func isJournal(name string) bool {
+	return name == JournalDirName || strings.HasPrefix(name, journalPrefix)
+}
 
 // list returns the paths of the journal's files of both versions. entries are those of the data directory.
 func (j *journal) list(entries []fs.DirEntry) (paths []string, err error) {

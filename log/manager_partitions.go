@@ -336,12 +336,12 @@ func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) error {
 
 // closeAndRenameEach is closeAndRenameLogs with a suffix for each log.
 func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (first error) {
+	m.closeAndVoidTogether(logs)
 	renamed := make(map[*dataDir][]*Log)
 	for _, l := range logs {
 		d := l.location.Load().dir
 		d.logCount.Add(-1)
 		d.noteDeleted(l.partition)
-		l.closeAndAwaitOpens()
 		l.mu.Lock()
 		err := l.retireLocked(suffixOf(l))
 		l.mu.Unlock()
@@ -370,6 +370,21 @@ func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (f
 	}
 	m.wakeBackground()
 	return first
+}
+
+// closeAndVoidTogether closes logs that are about to be retired, and voids their records in the journals. Otherwise the deletion of a topic
+// would wait for one sync after the other, one for each partition.
+func (m *Manager) closeAndVoidTogether(logs []*Log) {
+	byDir := make(map[*dataDir][]*Log)
+	for _, l := range logs {
+		l.closeAndAwaitOpens()
+		l.truncating.Store(true) // prevents further progress notes and journal records
+		d := l.location.Load().dir
+		byDir[d] = append(byDir[d], l)
+	}
+	for _, d := range m.onlineDirs() {
+		_ = d.journal.voidLogRecords(byDir[d]...) // if this fails, retireLocked tries again for each log, and handles the error
+	}
 }
 
 // closeAndAwaitOpens closes the log, and waits until none of its files is being opened or created. After that, another log may

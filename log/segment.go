@@ -74,16 +74,16 @@ func newSegment(baseOffset, nowMs int64) *segment {
 
 var errEarlierSync = errors.New("an earlier sync of the segment has failed")
 
-// sync syncs f, the segment's .log file. Linux reports a write error to only one sync. Other syncs succeed, although the batches
+// sync calls the function sync for f, the segment's .log file. Linux reports a write error to only one sync. Other syncs succeed, although the batches
 // are not on the disk. So the syncs of a segment run one at a time, and after a failure all later syncs fail too. Otherwise a
 // concurrent or later sync could declare lost batches durable.
-func (s *segment) sync(f File) error {
+func (s *segment) sync(f File, sync func(File) error) error {
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
 	if s.syncFailed.Load() {
 		return &vfs.SyncError{Err: errEarlierSync}
 	}
-	err := vfs.SyncFile(f)
+	err := sync(f)
 	if err != nil {
 		s.syncFailed.Store(true)
 	}

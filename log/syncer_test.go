@@ -2,6 +2,7 @@ package log
 
 import (
 	"io/fs"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -248,4 +249,48 @@ func TestStartSyncsWhatAKillHasLeft(t *testing.T) {
 		t.Errorf("durable below %d", durable)
 	}
 	wantRange(t, readAll(t, reopen(t, fsys.disk.Synced()).Get(logs[0].Partition()), 1000), 0, 2)
+}
+
+// The deletion of a topic must not wait for a sync for each of its partitions.
+func TestDeletedLogsLeaveTheJournalTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newSlowDisk()
+		m, logs := openPartitions(t, disk, 50, nil)
+		defer kill(m)
+		var partitions []protocol.TopicPartition
+		for _, l := range logs {
+			appendDurably(t, l)
+			partitions = append(partitions, l.Partition())
+		}
+		before := disk.journalSyncs.Load()
+		noError(t, m.Delete(partitions...))
+		if syncs := disk.journalSyncs.Load() - before; syncs != 1 {
+			t.Errorf("%d syncs of the journal", syncs)
+		}
+		if slices.ContainsFunc(logs, m.dirs[0].journal.hasLiveRecords) {
+			t.Error("a deleted log still has records in the journal")
+		}
+	})
+}
+
+// With thousands of partitions, a sync for each would take longer than the next file of the journal lasts.
+func TestManyLogsLeaveAFullFileByOneSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newSlowDisk()
+		m, logs := openPartitions(t, disk, sharedJournalSyncFrom, func(o *ManagerOptions) { o.NoBackground, o.journalFileSize = true, 1 })
+		defer kill(m)
+		for range 2 {
+			for _, l := range logs {
+				mustAppend(t, l, testBatch(t, 1, 100, 1))
+			}
+			syncInOneRound(logs)
+		}
+		if syncs, last := disk.logSyncs.Load(), logs[len(logs)-1]; syncs > 0 || last.syncedOffset.Load() != 2 {
+			t.Errorf("%d syncs of logs, and the last is synced below %d", syncs, last.syncedOffset.Load())
+		}
+		after := reopen(t, disk.disk.Synced())
+		for _, l := range logs {
+			wantRange(t, readAll(t, after.Get(l.Partition()), 1000), 0, 2)
+		}
+	})
 }
