@@ -128,7 +128,6 @@ func withDefaults(dir string, options []string) []string {
 		"group.share.assignment.interval.ms=0",
 		"group.streams.assignment.interval.ms=0",
 		"barnabas.admin.listener=",
-		"barnabas.durable=off",
 		"barnabas.undelete.window.ms=0",
 	}, options...)
 }
@@ -140,7 +139,9 @@ func environment() []string {
 }
 
 func (b *Broker) loadConfig() error {
-	c, err := config.Load(config.Options{Overrides: b.options, Environ: environment(), SecureListeners: true})
+	// As an override, the value would appear on each topic as a setting that is not the default, which no topic of Apache Kafka has.
+	defaults := map[string]string{"barnabas.durable": "off"}
+	c, err := config.Load(config.Options{Overrides: b.options, Defaults: defaults, Environ: environment(), SecureListeners: true})
 	if err != nil {
 		return fmt.Errorf("configuration of the broker: %w", err)
 	}

@@ -106,6 +106,9 @@ func (c *Config) staticValue(name string) (string, bool) {
 }
 
 func (c *Config) defaultOf(name string) (string, bool) {
+	if v, ok := c.source.Defaults[name]; ok {
+		return v, true
+	}
 	if name == "log.dir" {
 		return c.defaultLogDir, true
 	}

@@ -24,6 +24,10 @@ type Options struct {
 	// DefaultDataDir is used if no key names a data directory. If empty, it depends on the user, on Environ, and on a container's volumes.
 	DefaultDataDir string
 
+	// Defaults replaces the defaults of some broker keys. Unlike an override, such a value does not count as set, so clients do not see it
+	// among the settings that differ from the defaults.
+	Defaults map[string]string
+
 	// Providers has further config providers, by the names of their Java classes.
 	Providers map[string]Provider
 
