@@ -46,10 +46,6 @@ func run() error {
 	if isSupervisor {
 		return supervise(3, delay)
 	}
-	program, err := exec.LookPath(os.Args[2])
-	if err != nil {
-		return err
-	}
 	listener, err := installFilter()
 	if err != nil {
 		return fmt.Errorf("install the seccomp filter: %w", err)
@@ -59,7 +55,7 @@ func run() error {
 	if err := supervisor.Start(); err != nil {
 		return err
 	}
-	return syscall.Exec(program, os.Args[2:], os.Environ())
+	return syscall.Exec("/usr/bin/env", append([]string{"env"}, os.Args[2:]...), os.Environ())
 }
 
 // installFilter returns the file from which the syncs of this thread and of its descendants can be received.
