@@ -172,7 +172,8 @@ type slowCheckpoints struct {
 }
 
 func (fs *slowCheckpoints) Rename(from, to string) error {
-	if strings.HasSuffix(to, "log-start-offset-checkpoint") {
+	// Each write of the checkpoint begins with its copy beside the journal, which does not count as another one.
+	if strings.HasSuffix(to, log.LogStartCheckpointName) && !strings.Contains(to, log.JournalDirName) {
 		fs.writes.Add(1)
 		time.Sleep(time.Duration(fs.delay.Load()))
 	}

@@ -29,7 +29,8 @@ func TestTopicSettingsComeFromTopicThenDynamicThenStatic(t *testing.T) {
 	if got.Compression != protocol.CodecGzip || got.CompressionLevel != 5 || got.ProducerCodec {
 		t.Errorf("compression %+v", got)
 	}
-	if got.TimestampBeforeMax != 9*time.Millisecond || got.TimestampAfterMax != 9*time.Millisecond || got.Delete || !got.Compact || got.Durable != log.DurableAuto {
+	if got.TimestampBeforeMax != 9*time.Millisecond || got.TimestampAfterMax != 9*time.Millisecond ||
+		got.Delete || !got.Compact || got.Durable != log.DurableAuto {
 		t.Errorf("%+v", got)
 	}
 	c, _ = c.WithDynamic(map[string]string{"log.retention.ms": "20"}, map[string]string{"log.retention.ms": "10", "message.max.bytes": "5"})
