@@ -30,7 +30,8 @@ type stoppedDir struct {
 func (d *stoppedDir) start(t *testing.T, fsys FS) *Manager {
 	return testManager(t, "/d", func(o *ManagerOptions) {
 		o.FS, o.BootID, o.Config, o.Now = fsys, d.boot, d.config, newTestClock().Now
-		o.Cleaner = &CleanerOptions{DedupeBufferSize: 1 << 12, IOBufferSize: 1 << 12}
+		// In a smaller map, two keys can fill a part by chance, and one pass would then not compact the whole log.
+		o.Cleaner = &CleanerOptions{DedupeBufferSize: 1 << 15, IOBufferSize: 1 << 12}
 	})
 }
 
