@@ -169,11 +169,7 @@ func (r *logLoad) hadWritebackFailure(s *segment) bool {
 		return false // the next step that opens the file returns this error
 	}
 	defer o.file.release()
-	f, ok := o.file.f.(interface{ WritebackError() error })
-	if !ok {
-		return false
-	}
-	if err := f.WritebackError(); err != nil {
+	if err := checkWriteback(o.file.f); err != nil {
 		r.log.manager.opts.Logger.Warn("the operating system could not write a segment to the disk, checking and rewriting the log",
 			"partition", r.log.partition, "file", o.path, "err", err)
 		r.failed, r.note = true, nil

@@ -403,7 +403,6 @@ func (l *Log) closeAndAwaitOpens() {
 func (l *Log) retireLocked(suffix string) error {
 	loc := l.location.Load()
 	err := loc.dir.err()
-	l.truncating.Store(true) // prevents further progress notes
 	for _, s := range *l.segments.Load() {
 		if o := s.open.Load(); o != nil {
 			o.indexes.Store(nil) // the log is retired, so its indexes need not be completed
