@@ -85,6 +85,11 @@ func (r *logLoad) run() error {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(files, func(f fs.DirEntry) bool { return f.Name() == damageFileName }) {
+		if err := l.loadDamage(); err != nil {
+			return err
+		}
+	}
 	swapped, err := r.finishSwaps(files)
 	if err == nil && swapped {
 		files, err = l.fs().ReadDir(r.dir)

@@ -195,6 +195,10 @@ type Log struct {
 	finishing      atomic.Bool
 	hasPendingTxns atomic.Bool // a transaction index lacks entries, see unfinished.go; changed under mu
 
+	damage           atomic.Pointer[damageList] // nil while the log has no damage and no accepted loss; see damage.go
+	damageMu         sync.Mutex                 // held while damage is changed and stored; no other lock is taken under it
+	isDamageUnstored bool                       // the last change of damage is not on the disk; guarded by damageMu
+
 	openMu  sync.Mutex // held while a segment's file is opened
 	flushMu sync.Mutex // held while the log is flushed: one flush at a time
 }

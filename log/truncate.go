@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
@@ -198,6 +199,9 @@ func (t *truncation) finish() error {
 		l.missing, err = -1, nil
 	}
 	if err != nil {
+		return err
+	}
+	if err := l.clearDamage(t.offset, math.MaxInt64); err != nil {
 		return err
 	}
 	l.epochs.Load().TruncateFromEnd(t.offset)
@@ -425,6 +429,9 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		truncateErr := producers.TruncateFullyAndStartAt(offset)
 		syncErr := l.syncLogDir()
 		if err := cmp.Or(truncateErr, syncErr); err != nil {
+			return err
+		}
+		if err := l.clearDamage(0, math.MaxInt64); err != nil {
 			return err
 		}
 		s, err := l.newSegmentLocked(l.config.Load(), offset, l.manager.nowMs())

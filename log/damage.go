@@ -1,0 +1,211 @@
+package log
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// A log keeps a list of the offsets that it should have and cannot serve. Reads stop before such a range, and a read inside
+// it fails with a [DamageError]. Appends go on. The list is stored in the log's directory (damage_file.go), so a restart keeps it.
+//
+// A range enters the list by [Log.noteDamage], from the start, a read, the background check, compaction or an upload. It leaves
+// the list in one of these ways:
+//
+//   - A repair has replaced the batches, and calls [Log.clearDamage].
+//   - An operator gives the records up, see [Log.AcceptLoss].
+//   - The offsets leave the log, by a truncation or because the log start offset passes them.
+
+// Damage is a range of offsets that this replica cannot serve.
+type Damage struct {
+	Partition protocol.TopicPartition `json:"-"`
+	// From is the offset after the last intact batch before the damage. To is the base offset of the first intact batch after it, or
+	// the offset at which the segment ends. In a compacted log, not every offset between them had a record.
+	From  int64     `json:"from"`
+	To    int64     `json:"to"`
+	File  string    `json:"file"` // path of the segment's .log file, which may no longer exist
+	Found time.Time `json:"found"`
+	Cause string    `json:"cause"` // for people, such as "the checksum does not match"
+	// IsMissing says that the batches are gone and have left no bad bytes, as when a segment's file was removed. In a compacted log,
+	// only this entry distinguishes such a loss from a gap that compaction has left.
+	IsMissing bool `json:"missing,omitempty"`
+}
+
+// OffsetRange is the offsets from From up to, but not including, To.
+type OffsetRange struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// ErrDamaged is what every [DamageError] unwraps to. Its code is KAFKA_STORAGE_ERROR, which clients retry. The log stays in service.
+var ErrDamaged = fmt.Errorf("%w: the records are damaged on this replica", protocol.ErrKafkaStorageError)
+
+// DamageError says that a read has reached damage. The damage is in [Log.Damage] already, so the caller need not report it. The
+// caller must not skip the range: the same read succeeds after the repair.
+type DamageError struct{ Damage }
+
+func (e *DamageError) Error() string {
+	return fmt.Sprintf("offsets %d to %d of %v are damaged in %s: %s", e.From, e.To-1, e.Partition, e.File, e.Cause)
+}
+
+// Unwrap returns [ErrDamaged].
+func (e *DamageError) Unwrap() error { return ErrDamaged }
+
+// damageList is what a log knows of its damage. It is immutable, so readers need no lock.
+//
+// Invariant: each slice is sorted, and no two ranges of Damaged and Accepted overlap.
+type damageList struct {
+	Damaged  []Damage      `json:"damaged,omitempty"`
+	Accepted []OffsetRange `json:"accepted,omitempty"` // see Log.AcceptLoss
+}
+
+// Damage returns the known damage at and above the local start offset, in the order of the offsets. It takes no lock, and costs
+// nothing for an intact log.
+func (l *Log) Damage() []Damage {
+	list := l.damage.Load()
+	if list == nil {
+		return nil
+	}
+	return withoutDamage(list.Damaged, OffsetRange{To: l.logStartOffset.Load()})
+}
+
+// Damage returns the known damage of all current logs, sorted by partition and offset.
+func (m *Manager) Damage() (all []Damage) {
+	for _, l := range m.currentLogs() {
+		all = append(all, l.Damage()...)
+	}
+	slices.SortStableFunc(all, func(a, b Damage) int {
+		return cmp.Or(cmp.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
+	})
+	return all
+}
+
+// AcceptedLosses returns the ranges at and above the local start offset that [Log.AcceptLoss] has given up.
+func (l *Log) AcceptedLosses() []OffsetRange {
+	list := l.damage.Load()
+	if list == nil {
+		return nil
+	}
+	return withoutRange(list.Accepted, OffsetRange{To: l.logStartOffset.Load()})
+}
+
+// noteDamage adds d to the list, logs it, and calls [ManagerOptions.OnDamage]. The caller sets From, To, File, Cause and IsMissing.
+// Offsets that are in the list already, or whose loss is accepted, are left out, so noting the same damage again costs nothing.
+//
+// It may be called with or without l.mu, and while the log is loaded. It returns when the list is on the disk. An error only says that
+// the list could not be stored: the damage is known until the process exits, and the next change tries to store it again.
+func (l *Log) noteDamage(d Damage) error {
+	d.Partition, d.Found = l.partition, l.manager.opts.Now()
+	return l.changeDamage(func(list damageList) damageList {
+		fresh := []Damage{d}
+		for _, known := range list.Damaged {
+			fresh = withoutDamage(fresh, OffsetRange{known.From, known.To})
+		}
+		for _, accepted := range list.Accepted {
+			fresh = withoutDamage(fresh, accepted)
+		}
+		for _, d := range fresh {
+			if d.From >= d.To {
+				continue
+			}
+			l.manager.opts.Logger.Error("records are damaged, and are not served until they are repaired",
+				"partition", l.partition, "firstOffset", d.From, "lastOffset", d.To-1, "file", d.File, "cause", d.Cause)
+			list.Damaged = append(slices.Clone(list.Damaged), d)
+			slices.SortFunc(list.Damaged, func(a, b Damage) int { return cmp.Compare(a.From, b.From) })
+		}
+		return list
+	})
+}
+
+// clearDamage removes the offsets [from, to) from the damage and from the accepted losses, and lets waiting readers go on. A repair
+// calls it after the replacement is synced and readers can see it. If a crash comes between the two, the range is only repaired once
+// more. Locks and errors are as for [Log.noteDamage].
+func (l *Log) clearDamage(from, to int64) error {
+	return l.changeDamage(func(list damageList) damageList {
+		cleared := OffsetRange{from, to}
+		return damageList{Damaged: withoutDamage(list.Damaged, cleared), Accepted: withoutRange(list.Accepted, cleared)}
+	})
+}
+
+// AcceptLoss gives up the damaged records among the offsets [from, to). From then on, also after a restart, consumers, followers,
+// coordinators and compaction pass them as they pass a gap that compaction has left. Only offsets that are in [Log.Damage] are
+// affected: intact batches are still served, and damage that is found later is reported. It concerns this replica alone, and
+// changes no segment. After an error, the call must be repeated.
+func (l *Log) AcceptLoss(from, to int64) error {
+	if err := l.Err(); err != nil {
+		return err
+	}
+	return l.changeDamage(func(list damageList) damageList {
+		accepted := slices.Clone(list.Accepted)
+		for _, d := range list.Damaged {
+			if lost := (OffsetRange{max(d.From, from), min(d.To, to)}); lost.From < lost.To {
+				accepted = append(accepted, lost)
+			}
+		}
+		slices.SortFunc(accepted, func(a, b OffsetRange) int { return cmp.Compare(a.From, b.From) })
+		return damageList{Damaged: withoutDamage(list.Damaged, OffsetRange{from, to}), Accepted: accepted}
+	})
+}
+
+// changeDamage replaces the list with the result of change, which must not modify the slices that it gets.
+func (l *Log) changeDamage(change func(damageList) damageList) error {
+	isChanged, err := l.swapAndStoreDamage(change)
+	if m := l.manager; isChanged && m.running.Load() && m.opts.OnDamage != nil {
+		m.opts.OnDamage(l)
+	}
+	return err
+}
+
+func (l *Log) swapAndStoreDamage(change func(damageList) damageList) (isChanged bool, err error) {
+	l.damageMu.Lock()
+	defer l.damageMu.Unlock()
+	var before damageList
+	if list := l.damage.Load(); list != nil {
+		before = *list
+	}
+	after := change(before)
+	isChanged = !slices.Equal(before.Damaged, after.Damaged) || !slices.Equal(before.Accepted, after.Accepted)
+	if !isChanged && !l.isDamageUnstored {
+		return false, nil
+	}
+	if after.isEmpty() {
+		l.damage.Store(nil)
+	} else {
+		l.damage.Store(&after)
+	}
+	err = l.storeDamage(after)
+	l.isDamageUnstored = err != nil
+	return isChanged, err
+}
+
+func (list *damageList) isEmpty() bool { return len(list.Damaged) == 0 && len(list.Accepted) == 0 }
+
+// withoutRange returns a copy of ranges without the offsets of removed.
+func withoutRange(ranges []OffsetRange, removed OffsetRange) (rest []OffsetRange) {
+	if removed.From >= removed.To {
+		return slices.Clone(ranges)
+	}
+	for _, r := range ranges {
+		if r.From < removed.From {
+			rest = append(rest, OffsetRange{r.From, min(r.To, removed.From)})
+		}
+		if r.To > removed.To {
+			rest = append(rest, OffsetRange{max(r.From, removed.To), r.To})
+		}
+	}
+	return rest
+}
+
+// withoutDamage returns a copy of damage without the offsets of removed.
+func withoutDamage(damage []Damage, removed OffsetRange) (rest []Damage) {
+	for _, d := range damage {
+		for _, r := range withoutRange([]OffsetRange{{d.From, d.To}}, removed) {
+			d.From, d.To = r.From, r.To
+			rest = append(rest, d)
+		}
+	}
+	return rest
+}
