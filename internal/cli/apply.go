@@ -268,12 +268,12 @@ func (e *env) writeExport(files []apply.File, args []string) error {
 		}
 		return nil
 	}
-	if err := os.MkdirAll(args[0], 0o777); err != nil {
+	if err := os.MkdirAll(args[0], 0o770); err != nil {
 		return &session.Failure{What: "cannot write the export", Cause: err}
 	}
 	for _, f := range files {
 		path := filepath.Join(args[0], f.Name)
-		if err := os.WriteFile(path, f.Text, 0o666); err != nil {
+		if err := os.WriteFile(path, f.Text, 0o660); err != nil {
 			return &session.Failure{What: "cannot write the export", Cause: err}
 		}
 		fmt.Fprintln(e.Stdout, "wrote", path)

@@ -153,8 +153,8 @@ func (c *Config) SaveDormantSettings() error {
 		return nil
 	}
 	dir := c.Broker().LogDirs[0]
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, doubtsFile), []byte(c.newDoubts), 0o644)
+	return os.WriteFile(filepath.Join(dir, doubtsFile), []byte(c.newDoubts), 0o640)
 }

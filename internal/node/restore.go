@@ -117,7 +117,7 @@ func (r *Restore) create(ctx context.Context, restore func(context.Context) (*ti
 	if err := r.CheckEmpty(); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(b.MetadataLogDir, 0o755); err != nil {
+	if err := os.MkdirAll(b.MetadataLogDir, 0o750); err != nil {
 		return nil, err
 	}
 	if err := os.RemoveAll(dir); err != nil {

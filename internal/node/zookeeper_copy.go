@@ -192,7 +192,7 @@ func WriteZooKeeperSnapshot(c *config.Config, m *zkstore.Metadata, timeMs int64)
 	}
 	records := m.OfflineRecords()
 	path = ZooKeeperSnapshotPath(c)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return "", err
 	}
 	// The file contains passwords. The command runs as the broker's user, which therefore owns it.

@@ -74,7 +74,7 @@ func writeCommittedMove(dir string, move *zkstore.Move) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
 	return privatefile.Replace(filepath.Join(dir, committedMoveName), data, privatefile.Options{})
@@ -348,7 +348,7 @@ func (l *leavingStore) CheckReady(ctx context.Context) error {
 			return err
 		}
 	}
-	return l.options.FS.MkdirAll(l.dir, 0o755)
+	return l.options.FS.MkdirAll(l.dir, 0o750)
 }
 
 // SaveCopy implements zkstore.Participant.

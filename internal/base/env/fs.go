@@ -46,8 +46,13 @@ type File interface {
 	OS() *os.File
 }
 
-// OS is the operating system's file system.
+// OS is the operating system's file system. The files and directories that it creates give other users of the machine no access,
+// whatever mode the caller passes. The usual umask would let each of these users read all records, without a login or an ACL. The
+// mask is applied here, because the umask belongs to the whole process, and a test broker runs in the process of an application.
 type OS struct{}
+
+// otherUsers are the permissions of users that are neither the owner of a file nor in its group.
+const otherUsers fs.FileMode = 0o007
 
 // OrOS returns fsys, or [OS] if fsys is nil.
 func OrOS(fsys FS) FS {
@@ -66,7 +71,7 @@ func (f osFile) Sync() error { return platform.SyncData(f.File) }
 
 // OpenFile implements [FS].
 func (OS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
-	f, err := os.OpenFile(name, flag, perm)
+	f, err := os.OpenFile(name, flag, perm&^otherUsers)
 	if err != nil {
 		return nil, err
 	}
@@ -83,10 +88,10 @@ func (OS) Remove(name string) error { return os.Remove(name) }
 func (OS) RemoveAll(name string) error { return os.RemoveAll(name) }
 
 // Mkdir implements [FS].
-func (OS) Mkdir(name string, perm fs.FileMode) error { return os.Mkdir(name, perm) }
+func (OS) Mkdir(name string, perm fs.FileMode) error { return os.Mkdir(name, perm&^otherUsers) }
 
 // MkdirAll implements [FS].
-func (OS) MkdirAll(name string, perm fs.FileMode) error { return os.MkdirAll(name, perm) }
+func (OS) MkdirAll(name string, perm fs.FileMode) error { return os.MkdirAll(name, perm&^otherUsers) }
 
 // Stat implements [FS].
 func (OS) Stat(name string) (fs.FileInfo, error) { return os.Stat(name) }

@@ -14,7 +14,7 @@ import (
 // a running Apache Kafka and this broker exclude each other. POSIX locks do not exclude users within one process, so
 // Lock also takes a flock on the file.
 func (OS) Lock(name string) (io.Closer, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 
 // Lock implements [FS] with the lock that the Java virtual machine takes on Windows, over the whole file.
 func (OS) Lock(name string) (io.Closer, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		return nil, err
 	}

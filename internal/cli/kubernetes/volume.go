@@ -185,7 +185,7 @@ func (v Volume) isMarked() (bool, error) {
 }
 
 func (v Volume) mark() error {
-	if err := os.WriteFile(v.Marker, nil, 0o644); err != nil {
+	if err := os.WriteFile(v.Marker, nil, 0o640); err != nil {
 		return err
 	}
 	return platform.SyncDir(filepath.Dir(v.Marker))

@@ -291,7 +291,7 @@ func Format(dirs []string, clusterID string, nodeID int32, initial Initial, igno
 		}
 	}
 	for _, dir := range missing {
-		err := os.MkdirAll(dir, 0o755)
+		err := os.MkdirAll(dir, 0o750)
 		if err == nil {
 			p := log.MetaProperties{Version: 1, ClusterID: clusterID, NodeID: nodeID, DirectoryID: protocol.NewUUID(),
 				InitialFeatures: initial.Features, InitialControllers: initial.Controllers}
