@@ -190,6 +190,7 @@ type Manager struct {
 	unready         map[*Partition]bool // the partitions that retryUnreadyPartitions must start; true if the log may have had records
 
 	unreachable   unreachableBrokers
+	repairStates  repairStates
 	confirmations confirmations
 
 	started atomic.Int64 // number of partitions that retryUnreadyPartitions has started

@@ -1,0 +1,57 @@
+package replication
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// RepairState says how the repair of one damaged range stands.
+type RepairState int8
+
+const (
+	// Repairing means that the other replicas are being asked for the range, or that it is being copied.
+	Repairing RepairState = iota
+	// WaitingForReplicas means that no replica that has responded has a good copy, and that [Repair.WaitingFor] have not responded.
+	WaitingForReplicas
+	// NoGoodCopy means that all other replicas have responded, and that none has a good copy. They are still asked from time to time.
+	NoGoodCopy
+)
+
+// Repair is a damaged range of a replica on this broker, with the state of its repair.
+type Repair struct {
+	log.Damage
+	State      RepairState
+	WaitingFor []int32 // the brokers that are down or do not respond, if the state is WaitingForReplicas
+	Problem    string  // why the last attempt has failed, for people; empty before the first attempt has ended
+}
+
+// Repairs returns the damage of all replicas on this broker, sorted by partition and offset. It does no I/O.
+func (m *Manager) Repairs() []Repair {
+	var repairs []Repair
+	for _, d := range m.opts.Logs.Damage() {
+		repairs = append(repairs, m.repairStates.of(d))
+	}
+	return repairs
+}
+
+// repairStates holds the outcome of the last attempt for each range that is still damaged.
+type repairStates struct {
+	mu          sync.Mutex // a leaf lock
+	byPartition map[protocol.TopicPartition][]Repair
+}
+
+func (s *repairStates) of(d log.Damage) Repair {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	failed := s.byPartition[d.Partition]
+	i := slices.IndexFunc(failed, func(r Repair) bool { return r.From <= d.From && d.To <= r.To })
+	if i < 0 {
+		return Repair{Damage: d}
+	}
+	r := failed[i]
+	r.Damage = d
+	return r
+}
