@@ -128,9 +128,6 @@ func TestReadmeRunIncludesTheWorstRowOfThePerformancePage(t *testing.T) {
 	var all results
 	for _, p := range withResults(repository, performanceTables) {
 		r := savedResults(t, p)
-		if r.Date > savedResults(t, readmeTable).Date {
-			continue // the README's run could not know these rows; its next run has to
-		}
 		if p.name == brokerTable.name { // the names of its figures depend on these
 			all.Apache, all.EqualRate, all.FillBytes = r.Apache, r.EqualRate, r.FillBytes
 		}

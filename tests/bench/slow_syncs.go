@@ -20,8 +20,9 @@ func (b *clusterBench) withSyncDelay(command ...string) ([]string, error) {
 	return append(wrap, command...), err
 }
 
-// measureDisk adds what one writer gets from the disk of the brokers, and returns the time of a small synced write.
-func (b *clusterBench) measureDisk(name string) (small time.Duration, err error) {
+// measureDisk adds what one writer gets from the disk of the brokers, and returns the time of a small synced write after a pause.
+// That is what a light load meets: a virtual disk that has been idle for 10 ms can take several times as long as a busy one.
+func (b *clusterBench) measureDisk(name string) (afterPause time.Duration, err error) {
 	program, err := b.cache.Program(floorSource)
 	if err != nil {
 		return 0, err
@@ -38,13 +39,15 @@ func (b *clusterBench) measureDisk(name string) (small time.Duration, err error)
 	if err != nil {
 		return 0, err
 	}
+	var small time.Duration
 	var rate float64
-	if _, err := fmt.Sscan(string(out), &small, &rate); err != nil {
+	if _, err := fmt.Sscan(string(out), &small, &afterPause, &rate); err != nil {
 		return 0, err
 	}
 	b.add(name+": 4 KB, p50", "ms", ms(small))
+	b.add(name+": 4 KB after a pause, p50", "ms", ms(afterPause))
 	b.add(name+": 4 MB", "MB/s", rate/1e6)
-	return small, nil
+	return afterPause, nil
 }
 
 func writeName(roundTrip time.Duration) string { return fmt.Sprint("write-", roundTrip) }

@@ -129,21 +129,35 @@ func (j *journal) measureDisk(each time.Duration) error {
 	for i := range data {
 		data[i] = byte(i) // a virtual disk may treat zeros specially
 	}
-	var times []time.Duration
-	for began := time.Now(); time.Since(began) < each; {
-		before := time.Now()
-		if err := j.write(data[:blockSize]); err != nil {
-			return err
-		}
-		times = append(times, time.Since(before))
+	small, err := j.medianWrite(data[:blockSize], each, 0)
+	if err != nil {
+		return err
 	}
-	slices.Sort(times)
+	afterPause, err := j.medianWrite(data[:blockSize], each, 10*time.Millisecond)
+	if err != nil {
+		return err
+	}
 	began, written := time.Now(), 0
 	for ; time.Since(began) < each; written += len(data) {
 		if err := j.write(data); err != nil {
 			return err
 		}
 	}
-	fmt.Println(times[len(times)/2].Nanoseconds(), float64(written)/time.Since(began).Seconds())
+	fmt.Println(small.Nanoseconds(), afterPause.Nanoseconds(), float64(written)/time.Since(began).Seconds())
 	return nil
+}
+
+// medianWrite repeats a synced write for some time, with a pause before each.
+func (j *journal) medianWrite(data []byte, length, pause time.Duration) (time.Duration, error) {
+	var times []time.Duration
+	for began := time.Now(); len(times) == 0 || time.Since(began) < length; {
+		time.Sleep(pause)
+		before := time.Now()
+		if err := j.write(data); err != nil {
+			return 0, err
+		}
+		times = append(times, time.Since(before))
+	}
+	slices.Sort(times)
+	return times[len(times)/2], nil
 }
