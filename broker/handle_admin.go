@@ -49,6 +49,9 @@ func (b *Broker) registerMethods() {
 		func(_ context.Context, _ adminapi.Filter, in metadata.CompactionRequest) ([]metadata.ReplicaCompaction, error) {
 			return b.Replicas.DescribeCompaction(in), nil
 		})
+	adminapi.Handle(&b.methods, adminapi.ReadCopy, func(_ context.Context, _ adminapi.Filter, in metadata.CopyRequest) (metadata.ReplicaCopy, error) {
+		return b.Replicas.ReadCopy(in)
+	})
 	adminapi.Handle(&b.methods, adminapi.Multiplex, func(ctx context.Context, _ adminapi.Filter, _ adminapi.None) (adminapi.None, error) {
 		ctx.Value(requestKey{}).(*network.Request).Conn.Multiplex()
 		return adminapi.None{}, nil

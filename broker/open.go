@@ -347,6 +347,9 @@ func (b *Broker) replicationOptions() replication.Options {
 		Connect: func(ctx context.Context, id int32) (replication.LeaderConnection, error) {
 			return b.peers.ConnectToLeader(ctx, id)
 		},
+		ConnectForRepair: func(ctx context.Context, id int32) (replication.RepairConnection, error) {
+			return b.peers.Connect(ctx, id)
+		},
 		ConnectWitness: func(ctx context.Context, id int32) (replication.WitnessConnection, error) {
 			return b.peers.ConnectToWitness(ctx, id)
 		},

@@ -153,6 +153,9 @@ func (l *Log) AcceptLoss(from, to int64) error {
 // changeDamage replaces the list with the result of change, which must not modify the slices that it gets.
 func (l *Log) changeDamage(change func(damageList) damageList) error {
 	isChanged, err := l.swapAndStoreDamage(change)
+	if notify := l.manager.onRepairNeeded.Load(); isChanged && notify != nil {
+		(*notify)(l)
+	}
 	if m := l.manager; isChanged && m.running.Load() && m.opts.OnDamage != nil {
 		m.opts.OnDamage(l)
 	}

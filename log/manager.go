@@ -165,7 +165,9 @@ type Manager struct {
 	keptLogs       map[keptKey]*KeptLog // guarded by savedMu; see KeptLogs
 	keptHolds      []keptHold           // guarded by savedMu; see HoldKept
 	holdsFoundLogs atomic.Bool          // see ReleaseKept
-	running        atomic.Bool          // startup is complete, so only disk errors take a directory offline
+	runningSince   time.Time            // when startup was complete
+	onRepairNeeded atomic.Pointer[func(*Log)]
+	running        atomic.Bool // startup is complete, so only disk errors take a directory offline
 
 	failures, recoveries atomic.Int64 // see Failures and Recoveries
 	restoredRecords      atomic.Int64 // how many the start has copied from the journals
@@ -268,6 +270,7 @@ func (m *Manager) open(ctx context.Context) error {
 	if err := m.makeCleaner(); err != nil {
 		return err
 	}
+	m.runningSince = m.opts.Now()
 	m.running.Store(true)
 	if !m.opts.evictsNothing {
 		m.RunSpaceCheck()

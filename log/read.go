@@ -337,8 +337,8 @@ func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedT
 		var done bool
 		var err error
 		txns, done, err = x.CollectAbortedTxns(txns, first, end)
-		if s.gone.Load() {
-			// The segment was deleted or replaced. The file just read may be the index of its compacted replacement, which
+		if s.gone.Load() || s.txnIndex.Load() != x {
+			// The segment or its index was deleted or replaced. The file just read may be the index of its compacted replacement, which
 			// omits the transactions that compaction removed.
 			return nil, errSegmentGone
 		}

@@ -79,6 +79,8 @@ type Options struct {
 
 	// Connect opens a connection to another broker. If it is nil, this broker does not fetch from any leader.
 	Connect func(ctx context.Context, broker int32) (LeaderConnection, error)
+	// ConnectForRepair opens a connection to another replica of a damaged log. If it is nil, this broker repairs nothing.
+	ConnectForRepair func(ctx context.Context, broker int32) (RepairConnection, error)
 	// Fetchers returns num.replica.fetchers, which is at least 1 and may change. The default returns 1.
 	Fetchers func() int
 	// UsesStreams reports whether this broker asks its leaders for replica streams. By default it does not.
@@ -191,6 +193,7 @@ type Manager struct {
 
 	unreachable   unreachableBrokers
 	repairStates  repairStates
+	repairs       repairQueue
 	confirmations confirmations
 
 	started atomic.Int64 // number of partitions that retryUnreadyPartitions has started
@@ -232,6 +235,7 @@ func NewManager(opts Options) *Manager {
 	}
 	m.wg.Go(func() { m.isrs.run(m.ctx) })
 	m.wg.Go(func() { m.tickLoop(m.ctx) })
+	m.startRepairs()
 	return m
 }
 
@@ -256,6 +260,7 @@ func (m *Manager) RunTick() {
 	now := m.opts.Now()
 	for p := range m.All() {
 		p.wakeStrandedConsumers()
+		m.repairs.addIfDamaged(p)
 		if p.isSettled.Load() && p.lowWatermark.count.Load() == 0 {
 			continue
 		}

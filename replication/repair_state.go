@@ -43,6 +43,19 @@ type repairStates struct {
 	byPartition map[protocol.TopicPartition][]Repair
 }
 
+// set replaces the outcomes for a partition.
+func (s *repairStates) set(tp protocol.TopicPartition, failed []Repair) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byPartition == nil {
+		s.byPartition = map[protocol.TopicPartition][]Repair{}
+	}
+	s.byPartition[tp] = failed
+	if len(failed) == 0 {
+		delete(s.byPartition, tp)
+	}
+}
+
 func (s *repairStates) of(d log.Damage) Repair {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -339,7 +339,7 @@ func TestDesignIsKept(t *testing.T) {
 func TestOnlyListedCallersConnectToBrokers(t *testing.T) {
 	permitted := map[string]string{
 		"broker.buildControlPath":   "probes measure a connection of their own",
-		"broker.replicationOptions": "a fetcher keeps its connection busy, and a confirmation must not wait behind other requests",
+		"broker.replicationOptions": "a fetcher or a repair keeps its connection busy, and a confirmation must not wait behind other requests",
 	}
 	methods := []string{"Connect", "ConnectToLeader", "ConnectToWitness"}
 	isPool := regexp.MustCompile(`(?i)(peers|pool)(\(\))?$`)

@@ -15,6 +15,7 @@ func Methods() []*Info {
 	return []*Info{
 		Incidents.Info(), Notices.Info(), CheckNextStart.Info, UnappliedBrokers.Info, Statistics.Info, HiddenSettings.Info, CompareSettings.Info,
 		TenantBytes.Info, OthersTenantBytes.Info, RemoteSummaries.Info, OpenReplicaStream.Info, Multiplex.Info, DescribeCompaction.Info, Latency.Info,
+		ReadCopy.Info,
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		DeletedTopics.Info(), PurgeableTopics.Info(), KeptLogs.Info, AllKeptLogs.Info, KeptPositions.Info(), UsersOfTopics.Info,
 		UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info, LowerKeptPositions.Info, GroupsBeyondEnds.Info(),
@@ -134,6 +135,12 @@ var Multiplex = newMethod[None, None](Info{
 // DescribeCompaction lets replicas keep the tombstones and transaction markers that another replica still needs.
 var DescribeCompaction = newMethod[metadata.CompactionRequest, []metadata.ReplicaCompaction](Info{
 	Name: "replication.compaction", Doc: "reports to another broker how far replicas are compacted",
+	OnCluster: all(acl.ClusterAction),
+}, nil)
+
+// ReadCopy returns batches as they are stored, also encrypted and uncommitted ones. So it needs the permission of a follower's Fetch.
+var ReadCopy = newMethod[metadata.CopyRequest, metadata.ReplicaCopy](Info{
+	Name: "replication.read-copy", Doc: "sends stored batches to another broker, whose replica is damaged",
 	OnCluster: all(acl.ClusterAction),
 }, nil)
 

@@ -193,6 +193,7 @@ func (c *fixture) checkMethodsWereCalled(t *testing.T) {
 		adminapi.ExpireToken.Name:             "it only writes, one token",
 		adminapi.MirrorPeerOffsetsAge.Name:    "only brokers may call it, and the mirror's do",
 		adminapi.MirrorPeerSkips.Info().Name:  "only brokers may call it, and the mirror's do",
+		adminapi.ReadCopy.Name:                "only brokers may call it, for one partition",
 		adminapi.DescribeCompaction.Name:      "only brokers may call it, for at most 500 partitions",
 		adminapi.Multiplex.Name:               "only brokers may call it, and its response is empty",
 		adminapi.OpenReplicaStream.Name:       "only brokers may call it, and each follower does",

@@ -59,6 +59,20 @@ func (c Connection) DescribeCompaction(ctx context.Context, r metadata.Compactio
 	return states, err
 }
 
+// ReadCopy implements replication.RepairConnection.
+func (c Connection) ReadCopy(ctx context.Context, r metadata.CopyRequest) (metadata.ReplicaCopy, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	found, err := adminapi.ReadCopy.Call(ctx, c, r)
+	if rejection, ok := errors.AsType[*adminapi.Error](err); ok {
+		return found, protocol.Errorf(protocol.ErrorCode(rejection.Code.Code), "%v", rejection)
+	}
+	if errors.Is(err, adminapi.ErrNotSupported) {
+		return found, errors.ErrUnsupported
+	}
+	return found, err
+}
+
 // OpenStream opens a replica stream to a leader. brokerEpoch is that of this broker's registration.
 func (p *Pool) OpenStream(ctx context.Context, leader int32, brokerEpoch int64) (interbroker.ReplicaStream, error) {
 	c, err := p.ConnectToLeader(ctx, leader)

@@ -1,0 +1,257 @@
+package log
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// replacementName is the file in a log's directory that holds the batches of a [replacement]. A start removes it.
+const replacementName = "repair.tmp"
+
+// replacement is the verified copy of a range of offsets that a repair has got from its source.
+type replacement struct {
+	log         *Log
+	read        CopyReader
+	truncations uint32 // Log.truncations when the repair began
+	from, to    int64  // the offsets that it replaces; they grow to include whole batches
+	next        int64  // the copy is complete below this offset
+
+	path string
+	file File
+	size int64
+
+	bounds       CompactionBounds // of the source
+	hasBounds    bool
+	epochs       []EpochEntry // of the batches
+	hasNewEpochs bool         // the log's leader epochs lack some of them
+	maxTimestamp int64
+	hasGaps      bool        // some offset has no record
+	firstGap     OffsetRange // the first offsets that no batch covers
+	hasProducers bool
+	openTxns     map[int64]bool // the producers whose last batch is transactional, and no marker
+	markers      map[int64]bool // offsets
+	hasMarkerOf  map[int64]bool // by producer id
+}
+
+func (l *Log) newReplacement(wanted OffsetRange, read CopyReader) (*replacement, error) {
+	r := &replacement{
+		log: l, read: read, from: wanted.From, to: wanted.To, next: wanted.From, path: filepath.Join(l.Dir(), replacementName),
+		maxTimestamp: noTimestamp, openTxns: map[int64]bool{}, markers: map[int64]bool{}, hasMarkerOf: map[int64]bool{},
+	}
+	l.mu.Lock() // waits for a truncation that is under way
+	defer l.mu.Unlock()
+	r.truncations = l.truncations.Load()
+	if wanted.From < l.LocalStartOffset() || wanted.To > l.LogEndOffset() {
+		return nil, ErrRepairOutdated
+	}
+	return r, l.Err()
+}
+
+func (r *replacement) discard() {
+	if r.file != nil {
+		_ = r.file.Close() // the file is removed
+		_ = removeIfExists(r.log.fs(), r.path)
+	}
+}
+
+// checkUnchangedLocked returns an error if the log has been truncated or closed since the repair began. Its offsets may then mean other records.
+func (r *replacement) checkUnchangedLocked() error {
+	if r.log.truncations.Load() != r.truncations {
+		return ErrRepairOutdated
+	}
+	return r.log.Err()
+}
+
+// copyUpTo extends the copy up to the offset end. If untilTxnsEnd is set, it stops as soon as the copy has no open transaction.
+func (r *replacement) copyUpTo(end int64, untilTxnsEnd bool) error {
+	if !untilTxnsEnd {
+		r.to = end
+	}
+	for r.next < end && (!untilTxnsEnd || len(r.openTxns) > 0) {
+		c, err := r.read(OffsetRange{r.next, end})
+		if err != nil {
+			return err
+		}
+		switch {
+		case untilTxnsEnd && (c.Has.From != r.next || c.Next <= r.next):
+			return &NoCopyError{Reason: fmt.Sprintf("it lacks offset %d, where a transaction of the copy goes on", r.next)}
+		case c.Has.From >= c.Has.To:
+			return r.lacksError(OffsetRange{r.next, end})
+		case c.Has.From > r.next:
+			return r.lacksError(OffsetRange{r.next, c.Has.From})
+		case c.Has.To < end && !untilTxnsEnd:
+			return r.lacksError(OffsetRange{c.Has.To, end})
+		case c.Next <= r.next:
+			return r.lacksError(OffsetRange{r.next, end})
+		}
+		if err := r.checkHistory(&c, end); err != nil {
+			return err
+		}
+		if r.hasBounds && c.Bounds.RemovedBelow > r.bounds.RemovedBelow && c.Bounds.CleanBelow > 0 {
+			// The source may have removed a tombstone after it had sent us the value. A source without bounds reports its high watermark.
+			return ErrRepairOutdated
+		}
+		if !r.hasBounds {
+			r.bounds, r.hasBounds = c.Bounds, true
+		}
+		r.bounds = CompactionBounds{CleanBelow: min(r.bounds.CleanBelow, c.Bounds.CleanBelow), RemovedBelow: max(r.bounds.RemovedBelow, c.Bounds.RemovedBelow)}
+		if err := r.add(&c, end, untilTxnsEnd); err != nil {
+			return err
+		}
+		r.to = max(r.to, r.next)
+	}
+	if r.to > r.log.LogEndOffset() {
+		return &NoCopyError{Reason: "its last batch ends after this log"}
+	}
+	return nil
+}
+
+// lacksError says that the source lacks some offsets. It names the offsets before them as the part that the source has or, if there are
+// none, the offsets after them.
+func (r *replacement) lacksError(lacked OffsetRange) error {
+	part := OffsetRange{r.from, lacked.From}
+	if part.From >= part.To {
+		part = OffsetRange{lacked.To, r.to}
+	}
+	return &NoCopyError{Reason: fmt.Sprintf("it lacks the offsets %d to %d too", lacked.From, lacked.To-1), Part: part}
+}
+
+// checkHistory returns an error unless the source has the same history as this log up to c.Next. A replica that was offline may have other
+// records at the same offsets, from a leader that has been replaced. The log's leader epochs have a file of their own, so they are known for
+// the damaged offsets too.
+func (r *replacement) checkHistory(c *Copy, end int64) error {
+	l := r.log
+	last := l.LogEndOffset() - 1
+	if own := l.EpochForOffset(min(c.AnchorOffset, last)); own != c.AnchorEpoch || c.AnchorOffset < c.Next-1 {
+		return &NoCopyError{Reason: fmt.Sprintf("its record at offset %d is from leader epoch %d, not %d", c.AnchorOffset, c.AnchorEpoch, own)}
+	}
+	// The old message formats have no epochs, so only committed records are known to be the same.
+	isUnproven := c.AnchorEpoch < 0 && l.HighWatermark() < c.Next
+	// If a start has rebuilt the epochs from the batches, an epoch that begins inside the damage seems to begin after it.
+	mayLackEpoch := c.AnchorOffset < end && l.EpochForOffset(min(end, last)) != c.AnchorEpoch
+	if isUnproven || ((c.AnchorEpoch < 0 || mayLackEpoch) && c.HighWatermark < c.Next) {
+		return &NoCopyError{Reason: fmt.Sprintf("its records below offset %d are not known to be committed", c.Next)}
+	}
+	return nil
+}
+
+// add verifies the batches of c, and appends them to the file. The other arguments are those of copyUpTo.
+func (r *replacement) add(c *Copy, end int64, untilTxnsEnd bool) (err error) {
+	pos, next := int64(0), c.Next
+	for pos < int64(len(c.Batches)) {
+		h, full, err := parseFullHeader(c.Batches[pos:], pos)
+		if err == nil {
+			err = r.checkBatch(&h, c, end)
+		}
+		if err != nil {
+			return &NoCopyError{Reason: fmt.Sprintf("its batch after offset %d is unusable: %v", r.next-1, err), Part: OffsetRange{r.from, r.next}}
+		}
+		r.noteBatch(&h, &full, c.Batches[pos:h.end()])
+		pos = h.end()
+		if untilTxnsEnd && len(r.openTxns) == 0 {
+			next = r.next
+			break
+		}
+	}
+	r.noteGapUpTo(next)
+	if r.file == nil {
+		if r.file, err = r.log.fs().OpenFile(r.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644); err != nil {
+			r.file = nil
+			return err
+		}
+	}
+	_, err = r.file.WriteAt(c.Batches[:pos], r.size)
+	r.size += pos
+	return err
+}
+
+// checkBatch verifies a batch of c. The checksum covers neither its base offset nor its leader epoch.
+func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
+	if h.end() > int64(len(c.Batches)) {
+		return protocol.ErrBatchTruncated
+	}
+	l, batch := r.log, c.Batches[h.pos:h.end()]
+	if err := protocol.CheckCRC(batch); err != nil {
+		return err
+	}
+	isFirst := len(r.epochs) == 0 && r.next == r.from
+	if h.lastOffset < r.next || h.baseOffset >= c.Next || (h.baseOffset < r.next && !isFirst) || h.baseOffset < (*l.segments.Load())[0].baseOffset {
+		return errBatchOffsets
+	}
+	// An earlier release of Barnabas decrypts what it sends in response to a Fetch.
+	if l.Config().SealedOnly && !h.isSealed {
+		return errNotSealed
+	}
+	if err := l.checkHasKey(batch); err != nil {
+		return err
+	}
+	own := l.EpochForOffset(max(h.baseOffset, r.from))
+	if h.epoch == own || h.magic < 2 {
+		return nil
+	}
+	// See mayLackEpoch in checkHistory. The anchor after the damage has proved the history, so the source knows better.
+	if c.AnchorOffset >= end && own == l.EpochForOffset(end-1) && own < h.epoch && h.epoch <= l.EpochForOffset(end) {
+		r.hasNewEpochs = true
+		return nil
+	}
+	return fmt.Errorf("it is from leader epoch %d, not %d", h.epoch, own)
+}
+
+func (r *replacement) noteBatch(h *batchHeader, full *protocol.RecordBatch, batch []byte) {
+	first, count := h.baseOffset, int64(full.RecordCount)
+	if h.magic < 2 {
+		first, count = firstOffsetAndCount(batch, h.lastOffset)
+	}
+	r.from = min(r.from, first)
+	r.noteGapUpTo(first)
+	r.next, r.maxTimestamp = h.lastOffset+1, max(r.maxTimestamp, h.maxTime)
+	r.hasGaps = r.hasGaps || count <= h.lastOffset-first
+	if n := len(r.epochs); n == 0 || r.epochs[n-1].Epoch != h.epoch {
+		r.epochs = append(r.epochs, EpochEntry{Epoch: h.epoch, StartOffset: first})
+	}
+	if h.magic < 2 || !full.HasProducerID() {
+		return
+	}
+	r.hasProducers = true
+	switch {
+	case full.IsControl() && count > 0:
+		r.markers[first], r.hasMarkerOf[full.ProducerID] = true, true
+		delete(r.openTxns, full.ProducerID)
+	case full.IsTransactional() && !full.IsControl():
+		r.openTxns[full.ProducerID] = true
+	}
+}
+
+// noteGapUpTo notes that the copy has no batch between r.next and offset.
+func (r *replacement) noteGapUpTo(offset int64) {
+	if offset <= r.next {
+		return
+	}
+	if r.firstGap == (OffsetRange{}) {
+		r.firstGap = OffsetRange{r.next, offset}
+	}
+	r.next, r.hasGaps = offset, true
+}
+
+// firstOffsetAndCount reads the records in a message of magic 0 or 1, whose header has only the last offset.
+func firstOffsetAndCount(batch []byte, last int64) (first, count int64) {
+	first = last
+	if h, err := protocol.ParseBatch(batch); err == nil {
+		_ = protocol.WalkRecords(batch, &h, new(protocol.RecordsBuffer), func(r *protocol.Record) error { // records that cannot be read count as a gap
+			first, count = min(first, r.Offset), count+1
+			return nil
+		})
+	}
+	return first, count
+}
+
+// batches returns a scanner for the copy.
+func (r *replacement) batches() *batchScanner {
+	scan := newBatchScanner(int(min(r.size, longScanWindow)))
+	scan.reset(r.file, r.path, 0, r.size)
+	scan.whole = true
+	return scan
+}

@@ -1,0 +1,251 @@
+package log
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"slices"
+	"syscall"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// cut is the part of one segment that a repair replaces: all bytes between the intact batches around the repaired offsets.
+type cut struct {
+	segment     *segment
+	size, limit int64       // the size of the segment, and the offset at which it ends
+	start, end  int64       // file positions
+	span        OffsetRange // the offsets between those intact batches
+	hasBadBytes bool
+}
+
+// findCuts returns the cuts of all segments that overlap the replacement.
+func (r *replacement) findCuts() (cuts []cut, err error) {
+	l := r.log
+	segments, end, activeSize := l.segmentsAndEnd()
+	first := segments.floor(r.from)
+	if first < 0 || r.to > end {
+		return nil, ErrRepairOutdated
+	}
+	for i := first; i < len(segments) && segments[i].baseOffset < r.to; i++ {
+		c := cut{segment: segments[i], size: activeSize, limit: end}
+		if i < len(segments)-1 {
+			c.size, c.limit = c.segment.size.Load(), segments[i+1].baseOffset
+		}
+		if err := r.locate(&c); err != nil {
+			return nil, err
+		}
+		// A neighbor may have been damaged since the range was noted. If we removed its bytes, it would look like a gap.
+		span := OffsetRange{max(c.span.From, l.LocalStartOffset()), c.span.To}
+		if unknown := l.withoutHoles(withoutRange([]OffsetRange{span}, OffsetRange{r.from, r.to})); c.hasBadBytes && len(unknown) > 0 {
+			return nil, errors.Join(ErrRepairOutdated, l.noteBadBytes(c.segment, span))
+		}
+		cuts = append(cuts, c)
+	}
+	return cuts, nil
+}
+
+func (l *Log) noteBadBytes(s *segment, offsets OffsetRange) error {
+	return l.noteDamage(Damage{From: offsets.From, To: offsets.To, File: s.path(l.Dir(), logSuffix), Cause: "a repair has found no intact batch there"})
+}
+
+func (r *replacement) locate(c *cut) error {
+	walk, err := r.log.walkIntactBatches(c.segment, c.size, c.limit, r.from-1)
+	if err != nil {
+		return err
+	}
+	defer walk.close()
+	c.start, c.end, c.span = walk.scan.pos, c.size, OffsetRange{c.segment.baseOffset, c.limit}
+	intactBytes := int64(0)
+	for walk.next() {
+		h := &walk.header
+		if h.lastOffset < r.from {
+			c.start, c.span.From, intactBytes = h.end(), h.lastOffset+1, 0
+		} else if h.baseOffset >= r.to {
+			c.end, c.span.To = h.pos, h.baseOffset
+			if h.magic < 2 {
+				c.span.To, _ = firstOffsetAndCount(walk.batch, h.lastOffset)
+			}
+			break
+		} else {
+			intactBytes += h.size
+		}
+	}
+	c.hasBadBytes = intactBytes < c.end-c.start
+	return walk.err
+}
+
+// isOriginalOf reports whether the copy has the very bytes that the damage has changed. It then fits whatever compaction has done.
+func (r *replacement) isOriginalOf(cuts []cut) (bool, error) {
+	c := cuts[0]
+	if len(cuts) > 1 || c.end-c.start != r.size || r.size == 0 {
+		return false, nil
+	}
+	if !r.hasGaps {
+		return true, nil // the source has every record, and this log cannot have had fewer in as many bytes
+	}
+	// Two logs that are compacted differently can have the same size by chance. But if either the checksum of a batch or all that it
+	// covers has survived, that identifies the batch.
+	o, err := r.log.acquireSegment(c.segment, false)
+	if err != nil {
+		return false, err
+	}
+	defer o.file.release()
+	var buf, old []byte
+	file := &salvagedFile{File: o.file.f}
+	for scan := r.batches(); ; {
+		if more, err := scan.scan(); !more {
+			return err == nil, err
+		}
+		batch, err := scan.batchBytes(&buf)
+		if err != nil {
+			return false, err
+		}
+		old = slices.Grow(old[:0], len(batch))[:len(batch)]
+		if err := readOrZeros(file, old, c.start+scan.header.pos); err != nil {
+			return false, err
+		}
+		crcPos := protocol.BatchMagicPos + 1
+		if scan.header.magic < 2 {
+			crcPos = protocol.BatchMagicPos - 4
+		}
+		if !bytes.Equal(old[crcPos:][:4], batch[crcPos:][:4]) && !bytes.Equal(old[crcPos+4:], batch[crcPos+4:]) {
+			return false, nil
+		}
+	}
+}
+
+// readOrZeros fills b from a file that damage may have shortened.
+func readOrZeros(f File, b []byte, pos int64) error {
+	n, err := f.ReadAt(b, pos)
+	clear(b[n:])
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// intactBatches walks the intact batches of a segment, and skips all other bytes.
+type intactBatches struct {
+	open   *openSegment // nil if the segment is empty
+	scan   damageTolerantScan
+	header batchHeader
+	batch  []byte // valid until the next call of next
+	err    error
+}
+
+// walkIntactBatches begins a walk at or before the batch with offset. The segment has size bytes, and ends at the offset limit. If its file
+// has disappeared, an empty one takes its place. The caller must close the walk.
+func (l *Log) walkIntactBatches(s *segment, size, limit, offset int64) (*intactBatches, error) {
+	w := &intactBatches{}
+	if size == 0 {
+		return w, nil
+	}
+	var err error
+	if w.open, err = l.acquireSegment(s, false); isNotExist(err) && !l.isSegmentGone(s) {
+		w.open, err = l.acquireSegment(s, true)
+		l.nameChanges.Add(1)
+	}
+	if err != nil {
+		return nil, err
+	}
+	info, err := w.open.file.f.Stat()
+	if err != nil {
+		w.close()
+		return nil, err
+	}
+	w.scan.reset(&salvagedFile{File: w.open.file.f}, w.open.path, min(size, info.Size()), s.baseOffset, limit)
+	// The index has no checksum, and its entry may point into damage. It counts only if it leads to the intact batch that it names.
+	for target := offset; target > s.baseOffset; {
+		e, _, err := w.open.lookupOffset(target)
+		if err != nil || e.Value == 0 {
+			break
+		}
+		if int64(e.Value) < w.scan.size {
+			batch, last, err := w.scan.verifiedBatchAt(int64(e.Value))
+			if h, _ := parseBatchHeader(batch, 0); err == nil && s.baseOffset <= h.baseOffset && last <= min(offset, s.baseOffset+e.Key) {
+				w.scan.pos, w.scan.next = int64(e.Value), h.baseOffset
+				break
+			}
+		}
+		target = min(target, s.baseOffset+e.Key) - 1
+	}
+	return w, nil
+}
+
+// salvagedFile reads zeros in the place of a few bad sectors, which then count as bad bytes like any others.
+type salvagedFile struct {
+	File
+	badPages map[int64]bool
+}
+
+// ReadAt implements io.ReaderAt.
+func (f *salvagedFile) ReadAt(b []byte, pos int64) (n int, err error) {
+	const page, maxBadPages = 4096, 32
+	if n, err = f.File.ReadAt(b, pos); !errors.Is(err, syscall.EIO) {
+		return n, err
+	}
+	if f.badPages == nil {
+		f.badPages = map[int64]bool{}
+	}
+	for n = 0; n < len(b); {
+		at := pos + int64(n)
+		part := b[n:min(len(b), n+int(page-at%page))]
+		if !f.badPages[at/page] {
+			read, err := f.File.ReadAt(part, at)
+			if read < len(part) && (!errors.Is(err, syscall.EIO) || len(f.badPages) == maxBadPages) {
+				return n + read, err
+			} else if read < len(part) {
+				f.badPages[at/page] = true
+			}
+		}
+		if f.badPages[at/page] {
+			clear(part)
+		}
+		n += len(part)
+	}
+	return n, nil
+}
+
+func (w *intactBatches) close() {
+	if w.open != nil {
+		w.open.file.release()
+	}
+}
+
+// next moves to the next intact batch, and reports whether there is one. If not, the caller checks w.err.
+func (w *intactBatches) next() bool {
+	s := &w.scan
+	for w.err == nil && s.pos < s.size {
+		batch, _, err := s.verifiedBatchAt(s.pos)
+		if isCorruptBatch(err) {
+			s.pos, w.err = s.findNextBatchStart(s.pos + 1)
+			continue
+		}
+		if err == nil {
+			w.header, err = parseBatchHeader(batch, s.pos)
+		}
+		if w.err = err; err != nil {
+			break
+		}
+		s.pos = w.header.end()
+		if w.header.baseOffset >= s.next && !w.hasRaisedOffset() {
+			w.batch, s.next = batch, w.header.lastOffset+1
+			return true
+		}
+	}
+	return false
+}
+
+// hasRaisedOffset reports whether the present batch overlaps the following one, and would fit into the gap before itself. No checksum covers
+// a base offset.
+func (w *intactBatches) hasRaisedOffset() bool {
+	h, s := &w.header, &w.scan
+	if h.baseOffset == s.next || h.end() >= s.size {
+		return false
+	}
+	var b [headerPeekSize]byte
+	n, _ := s.file.ReadAt(b[:min(headerPeekSize, s.size-h.end())], h.end()) // the next step of the walk gets the error
+	following, err := parseBatchHeader(b[:n], h.end())
+	return err == nil && following.baseOffset <= h.lastOffset && following.baseOffset > s.next+h.lastOffset-h.baseOffset
+}

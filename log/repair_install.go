@@ -1,0 +1,378 @@
+package log
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+)
+
+// repairPieceSize is how many bytes a repair writes at a time.
+const repairPieceSize = 256 << 10
+
+// isInTimeIndex reports whether a segment's time index accounts for the timestamps of the copy. It does not if a start has rebuilt that
+// index while the batches were damaged. A search by time would then pass them, and retention could delete them too early.
+func (r *replacement) isInTimeIndex(s *segment) bool {
+	if r.maxTimestamp <= 0 {
+		return true
+	}
+	if known := s.maxTimestamp.Load(); known != timestampUnknown && known < r.maxTimestamp {
+		return false
+	}
+	o, err := r.log.acquireSegment(s, false)
+	if err != nil {
+		return false
+	}
+	defer o.file.release()
+	e, _, err := o.lookupTime(r.maxTimestamp - 1)
+	return err == nil && s.baseOffset+int64(e.Value) < r.to
+}
+
+// overwrite writes the original bytes over the damaged ones. No position changes, so the indexes and the journal stay true. A write that a
+// crash tears changes no intact byte.
+func (r *replacement) overwrite(c cut) error {
+	l, s := r.log, c.segment
+	o, err := l.acquireSegment(s, false)
+	if err != nil {
+		return err
+	}
+	defer o.file.release()
+	buf := make([]byte, min(r.size, repairPieceSize))
+	for pos := int64(0); pos < r.size; pos += repairPieceSize {
+		piece := buf[:min(r.size-pos, repairPieceSize)]
+		if n, err := r.file.ReadAt(piece, pos); n < len(piece) {
+			return cmp.Or(err, errShortRegion)
+		}
+		err := r.whileUnchanged(func() error {
+			_, err := o.file.f.WriteAt(piece, c.start+pos)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := s.sync(o.file.f, vfs.SyncFile); err != nil {
+		return l.fail("repair", err)
+	}
+	if l.needsDirSync() {
+		if err := l.syncLogDir(); err != nil {
+			return l.fail("repair", err)
+		}
+	}
+	err = r.whileUnchanged(func() error {
+		if c.start == 0 {
+			s.firstTimestamp = timestampUnknown
+		}
+		return l.closeSegmentLocked(s) // drops the positions that readers have found by way of the damaged headers
+	})
+	if err != nil {
+		return err
+	}
+	return r.addEpochs()
+}
+
+// whileUnchanged calls do with the log's lock held, unless the log has been truncated or closed.
+func (r *replacement) whileUnchanged(do func() error) error {
+	r.log.mu.Lock()
+	defer r.log.mu.Unlock()
+	if err := r.checkUnchangedLocked(); err != nil {
+		return err
+	}
+	return do()
+}
+
+// addEpochs gives the log the leader epochs that began in the damaged batches, if it has lost them.
+func (r *replacement) addEpochs() error {
+	if !r.hasNewEpochs {
+		return nil
+	}
+	l := r.log
+	return r.whileUnchanged(func() error {
+		epochs, err := l.epochCacheLocked()
+		if err != nil {
+			return err
+		}
+		epochs.ReplaceRange(slices.DeleteFunc(r.epochs, func(e EpochEntry) bool { return e.Epoch < 0 }), r.to)
+		return l.writeEpochs(true)
+	})
+}
+
+// rewriteSegments replaces each segment that overlaps the copy with a new one. The old segments stay until all new ones are synced.
+func (r *replacement) rewriteSegments() error {
+	l := r.log
+	err := r.whileUnchanged(func() error {
+		if end := l.LogEndOffset(); l.segments.Load().active().baseOffset < r.to {
+			_, err := l.rollLocked(l.Config(), end, end, l.manager.nowMs())
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	cuts, err := r.findCuts()
+	if err != nil {
+		return err
+	}
+	// Below the recovery point, a start takes no gap for a loss, and restores nothing from the journal.
+	if err := l.SyncForCompaction(cuts[len(cuts)-1].limit); err != nil {
+		return err
+	}
+	w := &segmentRewrite{replacement: r, copied: r.batches()}
+	defer func() {
+		for _, c := range w.segments {
+			_ = c.Discard() // does nothing after the swap; the next start removes what is left
+		}
+	}()
+	for _, c := range cuts {
+		if err := w.rewrite(c); err != nil {
+			return err
+		}
+	}
+	// A crash can leave some old segments beside some new ones, or the new ones with outdated transaction indexes. If all the offsets are
+	// listed as damaged, no reader sees that state, and the repair is done again.
+	err = r.whileUnchanged(func() error {
+		err := l.noteDamage(Damage{From: r.from, To: r.to, File: cuts[0].segment.path(l.Dir(), logSuffix), Cause: "a repair is replacing them", IsMissing: true})
+		if err != nil {
+			return err
+		}
+		return w.swapLocked(cuts)
+	})
+	if err != nil {
+		return err
+	}
+	return r.addEpochs()
+}
+
+// segmentRewrite writes the segments that hold a replacement, in files that end in .cleaned.
+type segmentRewrite struct {
+	*replacement
+	copied   *batchScanner // at the first batch of the copy that is not written yet
+	segments []*cleanedSegment
+	pending  []byte // whole batches for the last of the segments
+	next     int64  // the offset after the last batch
+	buf      []byte
+}
+
+// rewrite writes the successor of one segment. That can be several segments: a missing one counts as a part of the segment before it.
+func (w *segmentRewrite) rewrite(c cut) error {
+	first := len(w.segments)
+	if err := w.beginSegment(c.segment.baseOffset); err != nil {
+		return err
+	}
+	// If the repair covers only a part of the damage, the bad bytes may be all that is left of some records. So they stay.
+	staysBefore := c.hasBadBytes && max(c.span.From, w.log.LocalStartOffset()) < w.from
+	staysAfter := c.hasBadBytes && c.span.To > w.to && !staysBefore
+	err := w.keep(c, 0, c.start, true)
+	if err == nil && staysBefore {
+		err = w.keep(c, c.start, c.end, false)
+	}
+	if err == nil {
+		err = w.addCopy(c)
+	}
+	if err == nil && staysAfter {
+		err = w.keep(c, c.start, c.end, false)
+	}
+	if err == nil {
+		err = w.keep(c, c.end, c.size, true)
+	}
+	if err == nil {
+		err = w.flush()
+	}
+	if err != nil {
+		return err
+	}
+	return w.seal(c.segment, w.segments[first:])
+}
+
+func (w *segmentRewrite) last() *cleanedSegment { return w.segments[len(w.segments)-1] }
+
+func (w *segmentRewrite) beginSegment(base int64) error {
+	if err := w.flush(); err != nil {
+		return err
+	}
+	c, err := w.log.NewCleanedSegment(base)
+	if err == nil {
+		w.segments, w.next = append(w.segments, c.(*cleanedSegment)), base
+	}
+	return err
+}
+
+func (w *segmentRewrite) addBatch(h *batchHeader, batch []byte) error {
+	w.pending, w.next = append(w.pending, batch...), h.lastOffset+1
+	if len(w.pending) < repairPieceSize {
+		return nil
+	}
+	return w.flush()
+}
+
+func (w *segmentRewrite) flush() error {
+	if len(w.pending) == 0 {
+		return nil
+	}
+	err := w.last().Append(w.next-1, noTimestamp, -1, w.pending)
+	w.pending = w.pending[:0]
+	return err
+}
+
+// keep copies the bytes between two positions of an old segment. Other damage among them is copied as it is, for its own repair. If
+// withBatches is false, keep copies only such bad bytes.
+func (w *segmentRewrite) keep(c cut, pos, end int64, withBatches bool) error {
+	if pos == end {
+		return nil
+	}
+	walk, err := w.log.walkIntactBatches(c.segment, end, c.limit, 0)
+	if err != nil {
+		return err
+	}
+	defer walk.close()
+	walk.scan.pos = pos
+	if withBatches {
+		walk.scan.next = w.next
+	} else {
+		end = max(pos, walk.scan.size)
+	}
+	for walk.next() {
+		err := w.keepBadBytes(walk.scan.file, pos, walk.header.pos)
+		if err == nil && withBatches {
+			err = w.addBatch(&walk.header, walk.batch)
+		}
+		if err != nil {
+			return err
+		}
+		pos = walk.header.end()
+	}
+	if walk.err != nil {
+		return walk.err
+	}
+	return w.keepBadBytes(walk.scan.file, pos, end)
+}
+
+func (w *segmentRewrite) keepBadBytes(f File, pos, end int64) error {
+	for ; pos < end; pos += repairPieceSize {
+		piece, out := make([]byte, min(end-pos, repairPieceSize)), w.last()
+		if err := errors.Join(w.flush(), readOrZeros(f, piece, pos)); err != nil {
+			return err
+		}
+		if _, err := out.file.WriteAt(piece, out.Size()); err != nil {
+			return err
+		}
+		out.segment.size.Add(int64(len(piece)))
+	}
+	return nil
+}
+
+// addCopy writes the batches of the copy that belong into the segment of c.
+func (w *segmentRewrite) addCopy(c cut) error {
+	maxSize := max(w.log.Config().SegmentSize, c.size)
+	if c.end < c.size {
+		maxSize = math.MaxInt32 - (c.size - c.end)
+	}
+	for {
+		more, err := w.copied.scan()
+		h := &w.copied.header
+		if !more {
+			return err
+		}
+		if h.baseOffset >= c.limit {
+			w.copied.next = h.pos
+			return nil
+		}
+		out := w.last()
+		isFull := out.Size()+int64(len(w.pending))+h.size > maxSize || !out.segment.canHoldOffset(h.lastOffset)
+		if base := max(w.next, w.from, h.lastOffset-math.MaxInt32); isFull && base > out.segment.baseOffset {
+			if err := w.beginSegment(base); err != nil {
+				return err
+			}
+		}
+		batch, err := w.copied.batchBytes(&w.buf)
+		if err == nil {
+			err = w.addBatch(h, batch)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// seal gives the successors of a segment its aborted transactions and its modification time, and syncs them.
+func (w *segmentRewrite) seal(old *segment, successors []*cleanedSegment) error {
+	var aborted []AbortedTxn
+	var err error
+	if x := old.txnIndex.Load(); x != nil {
+		if aborted, err = x.All(); err != nil {
+			return err
+		}
+	}
+	modified := w.log.manager.opts.Now()
+	if ms, err := w.log.lastModified(old); err == nil {
+		modified = time.UnixMilli(ms)
+	}
+	for i, c := range successors {
+		for ; len(aborted) > 0 && (i == len(successors)-1 || aborted[0].LastOffset < successors[i+1].segment.baseOffset); aborted = aborted[1:] {
+			// Without its marker, an entry would make consumers drop the producer's next transaction too.
+			if t := aborted[0]; t.LastOffset < w.from || t.LastOffset >= w.to || w.markers[t.LastOffset] {
+				if err := c.AppendAbortedTxn(t); err != nil {
+					return err
+				}
+			}
+		}
+		if err := c.Seal(modified); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// swapLocked puts the new segments in the place of the old ones.
+//
+// Compaction renames its files to .swap first, and a start then removes all segments up to the last offset in such a file. A file of a repair
+// may still hold bad bytes that claim any offset, so it is renamed straight over the old file. The newest goes first, because it can hold
+// the end of an old segment. The offset index is missing in between, which makes a start rebuild the indexes.
+func (w *segmentRewrite) swapLocked(cuts []cut) error {
+	l, dir := w.log, w.log.Dir()
+	segments := *l.segments.Load()
+	first := slices.Index(segments, cuts[0].segment)
+	if first < 0 || first+len(cuts) >= len(segments) || segments[first+len(cuts)].baseOffset != cuts[len(cuts)-1].limit {
+		return ErrRepairOutdated
+	}
+	var steps []func() error
+	for _, c := range cuts {
+		l.markSegmentGone(c.segment)
+		steps = append(steps, func() error { return l.closeSegmentLocked(c.segment) })
+	}
+	successors := make(segmentList, len(w.segments))
+	for i, c := range slices.Backward(w.segments) {
+		s := c.segment
+		_ = c.file.Close() // it is synced
+		c.file, successors[i] = nil, s
+		steps = append(steps, func() error { return removeIfExists(l.fs(), s.path(dir, indexSuffix)) })
+		for _, suffix := range []string{logSuffix, timeIndexSuffix, txnIndexSuffix, indexSuffix} {
+			step := func() error { return l.fs().Rename(c.path(suffix), s.path(dir, suffix)) }
+			if suffix == txnIndexSuffix && s.txnIndex.Load() == nil {
+				step = func() error { return removeIfExists(l.fs(), s.path(dir, suffix)) }
+			}
+			steps = append(steps, step)
+		}
+		if x := s.txnIndex.Load(); x != nil {
+			x.SetPath(s.path(dir, txnIndexSuffix))
+		}
+	}
+	err := l.finishOrGoOfflineLocked("repair", func() error {
+		for ; len(steps) > 0; steps = steps[1:] {
+			if err := steps[0](); err != nil {
+				return err
+			}
+		}
+		l.setSegmentsLocked(slices.Concat(segments[:first], successors, segments[first+len(cuts):]))
+		return l.syncLogDir()
+	})
+	if err != nil {
+		// The old segments are out of service, so the log cannot go on as it is.
+		return l.fail("repair", &unfinishedError{err})
+	}
+	return nil
+}

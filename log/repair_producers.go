@@ -1,0 +1,284 @@
+package log
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// The transaction indexes, the producer snapshots and the producer state are derived from the batches. If a start or a truncation has
+// derived them while batches were damaged, they can lack a sequence number or an abort, or keep a transaction open for ever. So after a
+// repair, the log is replayed from the last snapshot before the repaired range, and all that differs is corrected. The replay ends at the
+// first later snapshot that is right, which is usually at the end of the same segment.
+
+// producerReplay is such a replay.
+type producerReplay struct {
+	*replacement
+	state   *producer.StateManager
+	offset  int64        // the replay has reached it
+	aborted []AbortedTxn // found since the last correction
+	// isPartial says that the replay has passed other damage or an accepted loss, and has begun again with an empty state. It may then add
+	// aborted transactions that the indexes lack, but knows too little to change anything else.
+	isPartial bool
+	// openAtDamage is the first offset of the oldest transaction that was open when the replay reached other damage, or math.MaxInt64.
+	openAtDamage int64
+	isBlocked    bool // the replay has passed other damage
+}
+
+// AppendAbortedTxn implements [AbortedTxnAppender].
+func (p *producerReplay) AppendAbortedTxn(t AbortedTxn) error {
+	p.aborted = append(p.aborted, t)
+	return nil
+}
+
+func (l *Log) newProducerState() *producer.StateManager {
+	return producer.NewStateManager(l.partition, l.Dir(), l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
+}
+
+// beginReplay loads the last readable snapshot at or below the replacement.
+func (r *replacement) beginReplay() (*producerReplay, error) {
+	l := r.log
+	p := &producerReplay{replacement: r, state: l.newProducerState(), openAtDamage: math.MaxInt64}
+	if err := p.state.ListSnapshots(); err != nil {
+		return nil, err
+	}
+	segments := *l.segments.Load()
+	p.offset = segments[0].baseOffset
+	for _, at := range slices.Backward(p.state.Snapshots()) {
+		if at > r.from || at < p.offset || p.state.LoadSnapshot(at, l.manager.historyLimit()) != nil {
+			continue
+		}
+		p.offset = at
+		if err := p.state.CloseVanishedTxns(l.mayHaveBatchOf); err != nil && !isCorruptBatch(err) && !errors.Is(err, ErrDamaged) {
+			return nil, err
+		}
+		_ = l.reloadRecentProducerBatches(p.state, segments, at, recallSizeAfterCrash) // without them, each producer has its last batch
+		break
+	}
+	return p, nil
+}
+
+// firstTxnWithoutMarker returns the first offset of the oldest transaction that is open where the copy begins, and that no marker in the
+// copy ends. If there is none, it returns r.from.
+func (r *replacement) firstTxnWithoutMarker() (int64, error) {
+	p, err := r.beginReplay()
+	for err == nil && p.offset < r.from {
+		_, err = p.replaySegment(r.from)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if p.isBlocked {
+		return 0, errors.New("earlier damage in the same segment has to be repaired first")
+	}
+	first := r.from
+	for _, each := range p.state.ActiveProducers() {
+		if each.TxnStartOffset >= 0 && !r.hasMarkerOf[each.ProducerID] {
+			first = min(first, each.TxnStartOffset)
+		}
+	}
+	return first, nil
+}
+
+// correctProducers runs the replay after the copy has become a part of the log. isDoubted says that the producer state may lack batches. It
+// returns the offset up to which the outcome of the copy's transactions is in the indexes.
+func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error) {
+	l := r.log
+	p, err := r.beginReplay()
+	for isDone := false; err == nil && !isDone; {
+		// The batches are read without the lock, up to the next snapshot.
+		from, end := p.offset, l.LogEndOffset()
+		snapshots := p.state.Snapshots()
+		if i, _ := slices.BinarySearch(snapshots, from+1); i < len(snapshots) {
+			end = min(end, snapshots[i])
+		}
+		var s *segment
+		if s, err = p.replaySegment(end); err != nil {
+			break
+		}
+		isAtEnd := p.offset >= end && !slices.Contains(snapshots, end)
+		err = r.whileUnchanged(func() (err error) {
+			isDone, err = p.correctLocked(s, from, isAtEnd, isDoubted)
+			return err
+		})
+	}
+	if err != nil {
+		return 0, err
+	}
+	return min(max(p.openAtDamage, r.from), r.to), nil
+}
+
+// correctLocked corrects what the log has derived from the offsets between from and p.offset, which are in the segment s. If isAtEnd is set,
+// the replay has reached what was the log end offset a moment ago.
+func (p *producerReplay) correctLocked(s *segment, from int64, isAtEnd, isDoubted bool) (isDone bool, err error) {
+	l := p.log
+	live, err := l.producersLocked()
+	if err != nil {
+		return false, err
+	}
+	if s == l.segments.Load().active() && isAtEnd {
+		if _, err := p.replaySegment(l.LogEndOffset()); err != nil {
+			return false, err
+		}
+	}
+	if err := p.correctTxnIndexLocked(s, from); err != nil {
+		return false, err
+	}
+	isAtEnd = p.offset >= l.LogEndOffset()
+	if p.isPartial {
+		return isAtEnd || p.offset >= p.to, nil
+	}
+	now, isRight := l.manager.nowMs(), false
+	p.state.SetEndOffset(p.offset)
+	for _, at := range live.Snapshots() {
+		if at > from && at < p.offset { // it was taken during the replay
+			err = errors.Join(err, live.RemoveSnapshot(at))
+		} else if at == p.offset {
+			if isRight = p.state.ConfirmsSnapshot(now); !isRight {
+				err = errors.Join(err, live.RewriteSnapshot(p.state))
+			}
+		}
+	}
+	if err != nil || !isAtEnd {
+		return isRight && p.offset >= p.to, err
+	}
+	if isDoubted || !p.state.Confirms(live, now) {
+		p.state.SetSnapshots(live.Snapshots())
+		p.state.OnLogStart(l.LocalStartOffset())
+		l.producers = p.state
+		if !p.state.IsEmpty() {
+			l.producersSeen.Store(true)
+			l.location.Load().dir.queueForProgressNote(l)
+		}
+		l.voidAllVerificationsLocked()
+		l.updateFirstUnstableLocked()
+	}
+	return true, nil
+}
+
+// replaySegment applies the batches of the segment that holds p.offset, up to the offset end. It returns that segment.
+func (p *producerReplay) replaySegment(end int64) (*segment, error) {
+	l := p.log
+	segments, limit, size := l.segmentsAndEnd()
+	i := segments.floor(p.offset)
+	if i < 0 || end > limit {
+		return nil, ErrRepairOutdated
+	}
+	s := segments[i]
+	if i < len(segments)-1 {
+		limit, size = segments[i+1].baseOffset, s.size.Load()
+	}
+	end = min(end, limit)
+	walk, err := l.walkIntactBatches(s, size, limit, p.offset-1)
+	if err != nil {
+		return nil, err
+	}
+	defer walk.close()
+	history := l.manager.historyLimit()
+	for pos := walk.scan.pos; p.offset < end; pos = walk.header.end() {
+		more, h := walk.next(), &walk.header
+		if walk.err != nil {
+			return nil, walk.err
+		}
+		if !more {
+			return s, p.skipTo(s, end, limit, pos < size)
+		}
+		if h.lastOffset < p.offset {
+			continue
+		}
+		if err := p.skipTo(s, min(h.baseOffset, end), h.baseOffset, pos < h.pos); err != nil || h.baseOffset >= end {
+			return s, err
+		}
+		p.offset = h.lastOffset + 1
+		if full, err := protocol.ParseRecordBatch(walk.batch); h.magic >= 2 && err == nil && full.HasProducerID() {
+			if _, _, err := p.state.Prepare(OriginReplication, &full, walk.batch); err != nil {
+				return nil, err
+			}
+			_ = p.state.Commit(p.offset, p) // only the appender could fail
+			p.state.OnHighWatermark(l.HighWatermark())
+			p.state.NoteHistory(p.offset, history)
+		}
+	}
+	return s, nil
+}
+
+// skipTo passes the offsets up to next, which have no intact batch. The next intact batch begins at following. hasBadBytes says that there
+// are other bytes before it.
+func (p *producerReplay) skipTo(s *segment, next, following int64, hasBadBytes bool) error {
+	l, gap := p.log, OffsetRange{p.offset, next}
+	if gap.From >= gap.To {
+		return nil
+	}
+	p.offset = next
+	if hasBadBytes {
+		if err := l.noteBadBytes(s, OffsetRange{gap.From, following}); err != nil {
+			return err
+		}
+	}
+	gaps := []OffsetRange{gap}
+	if !hasBadBytes {
+		gaps = withoutRange(gaps, OffsetRange{p.from, p.to}) // the copy's own offsets may still be listed as damaged
+	}
+	if !hasBadBytes && slices.Equal(gaps, l.withoutHoles(gaps)) {
+		return nil
+	}
+	if slices.ContainsFunc(l.Damage(), func(d Damage) bool { return d.From < gap.To && d.To > gap.From }) {
+		p.isBlocked = true
+		if first := p.state.FirstOpenTransaction(); first >= 0 && gap.To > p.from {
+			p.openAtDamage = min(p.openAtDamage, first)
+		}
+	}
+	snapshots := p.state.Snapshots()
+	p.state, p.isPartial = l.newProducerState(), true
+	p.state.SetSnapshots(snapshots)
+	return nil
+}
+
+// correctTxnIndexLocked makes the transaction index of s list the aborts that the replay has found between from and p.offset.
+func (p *producerReplay) correctTxnIndexLocked(s *segment, from int64) error {
+	l, found := p.log, p.aborted
+	p.aborted = nil
+	if l.isSegmentGone(s) {
+		return ErrRepairOutdated
+	}
+	var listed []AbortedTxn
+	err := l.flushPendingTxnsLocked()
+	if x := s.txnIndex.Load(); x != nil && err == nil {
+		listed, err = x.All()
+	}
+	if err != nil {
+		return err
+	}
+	var entries []AbortedTxn
+	for _, t := range listed {
+		if p.isPartial || t.LastOffset < from || t.LastOffset >= p.offset {
+			entries = append(entries, t)
+		}
+	}
+	byMarker := func(a, b AbortedTxn) int { return cmp.Compare(a.LastOffset, b.LastOffset) }
+	for _, t := range found {
+		if p.isPartial {
+			t.LastStableOffset = 0 // unknown; a value that is too high would end a search too early
+		}
+		entries = append(entries, t)
+	}
+	slices.SortStableFunc(entries, byMarker)
+	entries = slices.CompactFunc(entries, func(a, b AbortedTxn) bool { return byMarker(a, b) == 0 })
+	if slices.Equal(entries, listed) {
+		return nil
+	}
+	var content []byte
+	for _, t := range entries {
+		content = index.AppendAbortedTxn(content, t)
+	}
+	path := s.path(l.Dir(), txnIndexSuffix)
+	// The old index would read the new file only up to the old size. So it is replaced first, and a reader that has used it reads again.
+	s.txnIndex.Store(index.OpenTxn(l.fs(), path))
+	return vfs.ReplaceFile(l.fs(), path, content)
+}

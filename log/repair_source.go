@@ -1,0 +1,120 @@
+package log
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+)
+
+// Copy is what another replica has of the offsets that a repair has asked for. See [Log.Repair].
+type Copy struct {
+	// Has is the first run of the wanted offsets that the replica can serve, as far as it knows. It is empty if there is none.
+	Has OffsetRange
+	// Batches are stored batches from Has.From on. The replica has no other batch below Next. The first batch may begin before Has.From,
+	// and the last may end after Has.To.
+	Batches []byte
+	Next    int64
+	// The replica's record at AnchorOffset is from the leader epoch AnchorEpoch. Two logs that have the same epoch at one offset have the same
+	// history up to there. AnchorOffset is at least Next-1.
+	AnchorOffset  int64
+	AnchorEpoch   int32
+	HighWatermark int64
+	Bounds        CompactionBounds
+}
+
+// ReadCopy reads about maxBytes of the wanted offsets for the repair of another replica. The batches may be encrypted or uncommitted,
+// so only a broker may get them.
+func (l *Log) ReadCopy(wanted OffsetRange, maxBytes int) (Copy, error) {
+	for {
+		seen, cleanBelow := l.captureReaderView(), l.CompactionBounds().CleanBelow
+		if err := l.Err(); err != nil {
+			return Copy{}, err
+		}
+		end := l.LogEndOffset()
+		c := Copy{Has: OffsetRange{max(wanted.From, l.LocalStartOffset()), min(wanted.To, end)}, HighWatermark: l.HighWatermark()}
+		runs := l.withoutHoles([]OffsetRange{c.Has})
+		if len(runs) == 0 || runs[0].From >= runs[0].To {
+			return Copy{}, nil
+		}
+		c.Has = runs[0]
+		data, err := l.ReadLocal(c.Has.From, maxBytes, UpToLogEnd, true)
+		if errors.Is(err, ErrDamaged) && !slices.Equal(runs, l.withoutHoles(runs)) {
+			continue // the read has found new damage, and the replica may still have other offsets
+		}
+		if later, ok := errors.AsType[*DamageError](err); ok && later.From >= c.Has.To {
+			err = nil // there is no batch before it
+		}
+		if err == nil {
+			c.Batches, err = data.Region.AppendStored(nil)
+			c.Next = min(data.NextOffset, c.Has.To)
+			if data.Region.Size() == 0 {
+				c.Next = c.Has.To // compaction has removed all that follows
+			}
+			data.Region.Release()
+		}
+		if err != nil {
+			return Copy{}, err
+		}
+		c.Batches = batchesBelow(c.Batches, c.Next)
+		c.AnchorOffset = min(wanted.To, end-1)
+		c.AnchorEpoch = l.EpochForOffset(c.AnchorOffset)
+		// Compaction may run during the read. A CleanBelow that is too low is safe, and so is a RemovedBelow that is too high.
+		c.Bounds = CompactionBounds{CleanBelow: cleanBelow, RemovedBelow: min(l.CompactionBounds().RemovedBelow, end)}
+		if seen.truncating || l.truncations.Load() != seen.truncations {
+			return Copy{}, errSegmentGone // the batches and the anchor may be from different histories
+		}
+		return c, nil
+	}
+}
+
+// holes returns the ranges that are damaged or given up, in the order of their offsets.
+func (l *Log) holes() []OffsetRange {
+	holes := l.AcceptedLosses()
+	for _, d := range l.Damage() {
+		holes = append(holes, OffsetRange{d.From, d.To})
+	}
+	slices.SortFunc(holes, func(a, b OffsetRange) int { return cmp.Compare(a.From, b.From) })
+	return holes
+}
+
+func (l *Log) withoutHoles(ranges []OffsetRange) []OffsetRange {
+	for _, hole := range l.holes() {
+		ranges = withoutRange(ranges, hole)
+	}
+	return ranges
+}
+
+// batchesBelow returns batches without those that begin at or above offset. It keeps what it cannot parse, for the receiver to reject.
+func batchesBelow(batches []byte, offset int64) []byte {
+	for pos := int64(0); pos < int64(len(batches)); {
+		h, err := parseBatchHeader(batches[pos:], pos)
+		if err != nil {
+			break
+		}
+		if h.baseOffset >= offset {
+			return batches[:pos]
+		}
+		pos = h.end()
+	}
+	return batches
+}
+
+// CopyOfFetch returns the Copy for the response to a Fetch from wanted.From. It is for a replica that has no [Log.ReadCopy], such as
+// one of Apache Kafka. Such a replica sends only committed records, and does not say what its compaction has removed.
+func CopyOfFetch(wanted OffsetRange, batches []byte, highWatermark int64) Copy {
+	c := Copy{HighWatermark: highWatermark, Bounds: CompactionBounds{RemovedBelow: highWatermark}}
+	whole := int64(0)
+	for c.Next <= wanted.To {
+		h, err := parseBatchHeader(batches[whole:], whole)
+		if err != nil || h.end() > int64(len(batches)) {
+			break
+		}
+		whole, c.Next, c.AnchorOffset, c.AnchorEpoch = h.end(), h.lastOffset+1, h.lastOffset, h.epoch
+	}
+	if whole == 0 {
+		return Copy{}
+	}
+	c.Has, c.Next = OffsetRange{wanted.From, min(wanted.To, highWatermark)}, min(c.Next, wanted.To)
+	c.Batches = batchesBelow(batches[:whole], c.Next)
+	return c
+}

@@ -1,0 +1,319 @@
+package log
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// repairedReplica is a follower's log on a disk in memory.
+type repairedReplica struct {
+	*Log
+	t    *testing.T
+	fsys *faultyFS
+	cfg  *Config
+}
+
+const repairTestEpoch = 9
+
+func newRepairedReplica(t *testing.T, isCompacted bool, batches ...[]byte) *repairedReplica {
+	t.Helper()
+	r := &repairedReplica{t: t, cfg: configWith(func(c *Config) { c.SegmentSize, c.IndexInterval, c.Compact = 400, 100, isCompacted })}
+	r.start(crashfs.New(crashfs.PerDirectory), "boot-1")
+	for _, b := range batches {
+		r.add(b)
+	}
+	noError(t, r.Flush())
+	return r
+}
+
+func (r *repairedReplica) start(disk *crashfs.Disk, boot string) {
+	r.t.Helper()
+	r.fsys = faultyOn(disk)
+	r.Log = testLog(r.t, testManager(r.t, "/data", func(o *ManagerOptions) { o.FS, o.BootID, o.Config = r.fsys, boot, r.cfg }), r.cfg)
+	noError(r.t, r.BecomeFollower(repairTestEpoch))
+	r.setHighWatermark(r.LogEndOffset())
+}
+
+func (r *repairedReplica) add(batch []byte) {
+	r.t.Helper()
+	_, err := r.AppendAsFollower(batch, repairTestEpoch)
+	noError(r.t, err)
+	r.setHighWatermark(r.LogEndOffset())
+}
+
+// keyedAt returns a batch of one record. An empty value makes a tombstone.
+func keyedAt(t *testing.T, offset int64, epoch int32, key, value string) []byte {
+	record := protocol.Record{Key: []byte(key), Timestamp: 1000 + offset}
+	if value != "" {
+		record.Value = []byte(value)
+	}
+	b, err := protocol.AppendBatch(nil, protocol.BatchOptions{BaseOffset: offset, LeaderEpoch: epoch}, record)
+	noError(t, err)
+	return b
+}
+
+func plainBatches(t *testing.T, count int64) (batches [][]byte) {
+	for i := range count {
+		batches = append(batches, keyedAt(t, i, int32(i/7), fmt.Sprint("key-", i), "value"))
+	}
+	return batches
+}
+
+// change lets damage change the file that holds the batch at offset, and lists the offsets as damaged. It gets the batch's position.
+func (r *repairedReplica) change(offset int64, damaged OffsetRange, damage func(f File, pos int64)) {
+	r.t.Helper()
+	segments := *r.segments.Load()
+	s := segments[segments.floor(offset)]
+	walk, err := r.walkIntactBatches(s, s.size.Load(), r.LogEndOffset(), 0)
+	noError(r.t, err)
+	defer walk.close()
+	for walk.next() && walk.header.lastOffset < offset {
+	}
+	damage(walk.open.file.f, walk.header.pos)
+	noError(r.t, walk.open.file.f.Sync())
+	noError(r.t, r.noteDamage(Damage{From: damaged.From, To: damaged.To, File: walk.open.path, Cause: "a test"}))
+}
+
+func (r *repairedReplica) flip(offset, at int64) {
+	r.t.Helper()
+	r.change(offset, OffsetRange{offset, offset + 1}, func(f File, pos int64) {
+		var b [1]byte
+		f.ReadAt(b[:], pos+at)
+		f.WriteAt([]byte{b[0] ^ 2}, pos+at)
+	})
+}
+
+func (r *repairedReplica) zero(offset int64, damaged OffsetRange) {
+	r.t.Helper()
+	r.change(offset, damaged, func(f File, pos int64) { f.WriteAt(make([]byte, protocol.BatchOverhead+3), pos) })
+}
+
+func (r *repairedReplica) repairFrom(source *repairedReplica, damaged OffsetRange) error {
+	return r.Repair(damaged, func(wanted OffsetRange) (Copy, error) { return source.ReadCopy(wanted, 200) })
+}
+
+func (r *repairedReplica) stored() (all []byte) {
+	for _, s := range *r.segments.Load() {
+		b := make([]byte, s.size.Load())
+		if f, err := r.fsys.disk.OpenFile(s.path(r.Dir(), logSuffix), os.O_RDONLY, 0); err == nil {
+			f.ReadAt(b, 0)
+		}
+		all = append(all, b...)
+	}
+	return all
+}
+
+func (r *repairedReplica) want(batches ...[]byte) {
+	r.t.Helper()
+	if damage := r.Damage(); len(damage) > 0 {
+		r.t.Fatalf("the log still has %+v", damage)
+	}
+	if got, want := r.stored(), slices.Concat(batches...); !bytes.Equal(got, want) {
+		r.t.Fatalf("the log has\n%x, want\n%x", got, want)
+	}
+}
+
+func TestRepairOverwritesAFlippedBitInPlace(t *testing.T) {
+	batches := plainBatches(t, 18)
+	source := newRepairedReplica(t, false, batches...)
+	for _, offset := range []int64{0, 4, 7, 16, 17} { // the last two are in the active segment
+		r := newRepairedReplica(t, false, batches...)
+		before := *r.segments.Load()
+		for at := range int64(len(batches[offset])) {
+			r.flip(offset, at)
+			if err := r.repairFrom(source, OffsetRange{offset, offset + 1}); err != nil {
+				t.Fatalf("byte %d of batch %d: %v", at, offset, err)
+			}
+			r.want(batches...)
+		}
+		if !slices.Equal(before, *r.segments.Load()) {
+			t.Errorf("the repair of batch %d has rewritten a segment", offset)
+		}
+		r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+		r.want(batches...)
+	}
+}
+
+func TestRepairRejectsAnotherHistory(t *testing.T) {
+	common := [][]byte{keyedAt(t, 0, 0, "a", "1")}
+	r := newRepairedReplica(t, false, append(common, keyedAt(t, 1, 2, "b", "new"), keyedAt(t, 2, 2, "c", "new"))...)
+	r.flip(1, 70)
+	for _, stale := range [][][]byte{{keyedAt(t, 1, 1, "b", "old")}, {keyedAt(t, 1, 1, "b", "old"), keyedAt(t, 2, 1, "c", "old")}} {
+		err := r.repairFrom(newRepairedReplica(t, false, append(common, stale...)...), OffsetRange{1, 2})
+		if !errors.As(err, new(*NoCopyError)) || len(r.Damage()) != 1 {
+			t.Errorf("a repair with records of a replaced leader: %v, damage %v", err, r.Damage())
+		}
+	}
+}
+
+func TestRepairRejectsABadCopy(t *testing.T) {
+	batches := plainBatches(t, 10)
+	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+	r.flip(3, 70)
+	for at := range batches[3] {
+		err := r.Repair(OffsetRange{3, 4}, func(wanted OffsetRange) (Copy, error) {
+			c, err := source.ReadCopy(wanted, 200)
+			c.Batches[at] ^= 4
+			return c, err
+		})
+		if !errors.As(err, new(*NoCopyError)) {
+			t.Fatalf("a copy with a change in byte %d: %v", at, err)
+		}
+	}
+	withGap := newRepairedReplica(t, false, slices.Delete(slices.Clone(batches), 3, 4)...)
+	if err := r.repairFrom(withGap, OffsetRange{3, 4}); !errors.As(err, new(*NoCopyError)) {
+		t.Errorf("a copy that lacks the record: %v", err)
+	}
+}
+
+func TestRepairTakesThePartsThatSourcesHave(t *testing.T) {
+	batches := plainBatches(t, 18)
+	r, first, second := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+	r.change(5, OffsetRange{5, 10}, func(f File, _ int64) { f.Truncate(0) })
+	first.flip(8, 70)
+	second.flip(6, 70)
+	noCopy, _ := errors.AsType[*NoCopyError](r.repairFrom(first, OffsetRange{5, 10}))
+	if noCopy == nil || noCopy.Part != (OffsetRange{5, 8}) {
+		t.Fatalf("the first source offers %+v", noCopy)
+	}
+	noError(t, r.repairFrom(first, noCopy.Part))
+	noError(t, r.repairFrom(second, OffsetRange{8, 10}))
+	r.want(batches...)
+}
+
+// The batches of a compacted topic in which the key "a" is deleted, and a transaction's only record is overwritten.
+func compactionHistory(t *testing.T) [][]byte {
+	return [][]byte{
+		keyedAt(t, 0, 0, "x", "1"), keyedAt(t, 1, 0, "a", "1"), keyedAt(t, 2, 0, "y", "1"), keyedAt(t, 3, 0, "z", "1"), keyedAt(t, 4, 0, "a", ""),
+		transactionalBatch(t, 5, 7, 0), keyedAt(t, 6, 0, "u", "1"), keyedAt(t, 7, 0, "v", "1"), inEpochZero(markerAt(8, 7, true)),
+		keyedAt(t, 9, 0, "w", "1"), keyedAt(t, 10, 0, "s", "1"), keyedAt(t, 11, 0, "t", "1"),
+	}
+}
+
+func inEpochZero(batch []byte) []byte {
+	binary.BigEndian.PutUint32(batch[12:], 0)
+	return batch
+}
+
+func TestRepairFitsACopyThatIsCompactedDifferently(t *testing.T) {
+	all := compactionHistory(t)
+	without := func(offsets ...int) (rest [][]byte) {
+		for i, b := range all {
+			if !slices.Contains(offsets, i) {
+				rest = append(rest, b)
+			}
+		}
+		return rest
+	}
+	dirty, clean, swept := CompactionBounds{}, CompactionBounds{CleanBelow: 9}, CompactionBounds{CleanBelow: 9, RemovedBelow: 9}
+	for _, c := range []struct {
+		name                    string
+		own, source, want       [][]byte
+		ownBounds, sourceBounds CompactionBounds
+		zeroed                  int64
+		damaged                 OffsetRange
+	}{
+		{"a value whose tombstone is still here", without(1), all, all, clean, dirty, 2, OffsetRange{1, 3}},
+		{"a value whose tombstone is gone here", without(1, 4, 5, 8), all, all, swept, dirty, 2, OffsetRange{1, 3}},
+		{"a batch whose marker is gone here", without(1, 4, 5, 8), without(1), without(1), swept, clean, 6, OffsetRange{4, 7}},
+		{"a tombstone that is gone at the source", all, without(1, 4, 5, 8), without(1, 4), dirty, swept, 4, OffsetRange{4, 5}},
+		{"a marker that is gone at the source", without(1), without(1, 4, 5, 8), without(1, 5, 8), clean, swept, 8, OffsetRange{8, 9}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r, source := newRepairedReplica(t, true, c.own...), newRepairedReplica(t, true, c.source...)
+			r.setBounds(c.ownBounds)
+			source.setBounds(c.sourceBounds)
+			r.zero(c.zeroed, c.damaged)
+			noError(t, r.repairFrom(source, c.damaged))
+			r.want(c.want...)
+			if first, _ := r.FirstOpenTransaction(); first >= 0 {
+				t.Errorf("a transaction is open from offset %d", first)
+			}
+			if got := r.CompactionBounds(); bytes.Contains(r.stored(), all[1]) && got.CleanBelow > 4 {
+				t.Errorf("the log has a deleted value, and the bounds %+v", got)
+			}
+		})
+	}
+}
+
+// The log has got its batches without the marker and the last batch of a producer, as if a start had passed them.
+func TestRepairCorrectsTransactionsAndProducers(t *testing.T) {
+	all := [][]byte{transactionalBatch(t, 0, 7, 0), inEpochZero(markerAt(1, 7, false)), transactionalBatch(t, 2, 8, 0)}
+	for offset := int64(3); offset < 14; offset++ {
+		all = append(all, keyedAt(t, offset, 0, "k", "v"))
+	}
+	all = append(all, inEpochZero(markerAt(14, 8, false)))
+	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, slices.Delete(slices.Clone(all), 1, 3)...)
+	noError(t, r.noteDamage(Damage{From: 1, To: 3, IsMissing: true}))
+	noError(t, r.repairFrom(source, OffsetRange{1, 3}))
+	for range 2 {
+		r.want(all...)
+		got, _ := r.AbortedTxnsIn(0, 15)
+		if want, _ := source.AbortedTxnsIn(0, 15); len(want) != 2 || !slices.Equal(got, want) {
+			t.Errorf("aborted transactions %+v, want %+v", got, want)
+		}
+		if got, want := r.ActiveProducers(), source.ActiveProducers(); !slices.Equal(got, want) || r.LastStableOffset() != 15 {
+			t.Errorf("last stable offset %d and producers %+v, want %+v", r.LastStableOffset(), got, want)
+		}
+		r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+	}
+}
+
+// Whatever step the power fails at, each batch is there afterwards, or is listed as damaged and can be repaired.
+func TestPowerCutDuringRepairLosesNothing(t *testing.T) {
+	all := compactionHistory(t)
+	source := newRepairedReplica(t, true, all...)
+	for step, isDone := 1, false; !isDone; step++ {
+		r := newRepairedReplica(t, true, slices.Concat(all[:1], all[2:4], all[6:8], all[9:])...)
+		r.setBounds(CompactionBounds{CleanBelow: 9, RemovedBelow: 9})
+		noError(t, r.SyncBounds())
+		r.zero(2, OffsetRange{1, 3})
+		r.fsys.dieAt = r.fsys.changes + step
+		isDone = r.repairFrom(source, OffsetRange{1, 3}) == nil
+		r.start(r.fsys.disk.AfterPowerCut(uint64(step)), "boot-2")
+		for _, b := range slices.Concat(all[:1], all[3:4], all[6:8], all[9:]) {
+			if !bytes.Contains(r.stored(), b) {
+				t.Fatalf("a power cut at step %d has lost an intact batch", step)
+			}
+		}
+		if damage := r.Damage(); len(damage) > 0 {
+			noError(t, r.repairFrom(source, OffsetRange{damage[0].From, damage[len(damage)-1].To}))
+		}
+		r.want(all...)
+	}
+}
+
+func TestTruncationDuringRepairIsNotUndone(t *testing.T) {
+	batches := plainBatches(t, 10)
+	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+	r.flip(8, 70)
+	later := [][]byte{keyedAt(t, 7, 1, "key-7", "other"), keyedAt(t, 8, 1, "key-8", "other"), keyedAt(t, 9, 1, "key-9", "other")}
+	err := r.Repair(OffsetRange{8, 9}, func(wanted OffsetRange) (Copy, error) {
+		_, err := r.TruncateTo(7, repairTestEpoch)
+		noError(t, err)
+		r.add(slices.Concat(later...))
+		return source.ReadCopy(wanted, 200)
+	})
+	if !errors.Is(err, ErrRepairOutdated) {
+		t.Errorf("the repair returns %v", err)
+	}
+	r.want(slices.Concat(batches[:7], later)...)
+}
+
+func TestRepairFromAFetch(t *testing.T) {
+	batches := plainBatches(t, 18)
+	r := newRepairedReplica(t, false, batches...)
+	r.change(5, OffsetRange{5, 10}, func(f File, _ int64) { f.Truncate(0) })
+	noError(t, r.Repair(OffsetRange{5, 10}, func(wanted OffsetRange) (Copy, error) {
+		return CopyOfFetch(wanted, slices.Concat(batches[wanted.From:]...)[:250], 18), nil // it ends inside a batch
+	}))
+	r.want(batches...)
+}
