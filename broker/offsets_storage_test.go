@@ -45,8 +45,8 @@ func TestOffsetsAreGatheredAsTheirTopicIsConfigured(t *testing.T) {
 	want(200_000)
 }
 
-// If a batch of the offsets topic is damaged, only its own records are lost. The other groups of the partition are served.
-func TestGroupsAreServedBesideADamagedBatch(t *testing.T) {
+// A coordinator waits at a damaged batch of the offsets topic. If its loss is accepted, only its own records are gone.
+func TestGroupsAreServedWhenADamagedBatchIsGivenUp(t *testing.T) {
 	dir := t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+dir, "offsets.topic.num.partitions=1", "offsets.topic.replication.factor=1")
 	fixture.CreateTopic(t, b, "t")
@@ -88,6 +88,15 @@ func TestGroupsAreServedBesideADamagedBatch(t *testing.T) {
 	}
 	b.Restart()
 	w = fixture.Dial(t, b)
+	logs := inspect.Broker(b).Parts().Logs
+	testkit.Eventually(t, "the damage to be found", func() bool { return len(logs.Damage()) > 0 })
+	if offset, code := fetch(w, "second"); code == 0 {
+		t.Errorf("the group with the damaged batch has the offset %d", offset)
+	}
+	d := logs.Damage()[0]
+	if err := logs.Get(d.Partition).AcceptLoss(d.From, d.To); err != nil {
+		t.Fatal(err)
+	}
 	for group, want := range map[string]int64{"first": 7, "second": -1, "third": 7} {
 		testkit.Eventually(t, "the coordinator to load", func() bool { _, code := fetch(w, group); return code == 0 })
 		if offset, _ := fetch(w, group); offset != want {

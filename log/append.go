@@ -390,6 +390,7 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 	}
 	l.snapshotBytes += int64(len(batches))
 	l.placeJournalCursorLocked(s)
+	s.written.add(l.manager.period(), pos)
 	o.file.tail.Add(pos, batches)
 	o.tail.add(lastOffset+1, pos+int64(len(batches)))
 	// Publish the batches. Readers take no lock, and need a segment size and a log end offset that belong together. So endVersion is odd

@@ -103,8 +103,6 @@ type batchScanner struct {
 	whole  bool // the caller reads whole batches, not only their headers
 	header batchHeader
 	batch  protocol.RecordBatch // the whole header, if header.magic is 2
-
-	passedPos, passedSize int64 // position and size of the last batch that advanceToOffset has skipped; size 0 if none
 }
 
 // reset starts a new scan from pos to end. A batch must begin at pos.
@@ -118,7 +116,6 @@ func (s *batchScanner) reset(file File, path string, pos, end int64) {
 	s.filled = 0
 	s.header = batchHeader{}
 	s.whole = false
-	s.passedSize = 0
 }
 
 // newBatchScanner returns a scanner that reads window bytes at a time. Long scans use a larger window.
@@ -137,7 +134,7 @@ func (s *batchScanner) batchBytes(buf *[]byte) ([]byte, error) {
 	b := (*buf)[:h.size]
 	if n, err := s.file.ReadAt(b, h.pos); int64(n) < h.size {
 		if err == nil || errors.Is(err, io.EOF) {
-			err = fmt.Errorf("%s ends at %d: %w", s.path, h.pos+int64(n), errShortRegion)
+			err = &CorruptBatchError{Path: s.path, Pos: h.pos, Err: errShortRegion}
 		}
 		return nil, err
 	}
@@ -224,7 +221,7 @@ func (s *batchScanner) peekHeader(pos int64) ([]byte, error) {
 		n, err := s.file.ReadAt(s.window[:size], pos)
 		if int64(n) < want {
 			if err == nil || errors.Is(err, io.EOF) {
-				err = fmt.Errorf("%s ends at %d: %w", s.path, pos+int64(n), errShortRegion)
+				err = &CorruptBatchError{Path: s.path, Pos: pos, Err: errShortRegion}
 			}
 			return nil, err
 		}
@@ -244,7 +241,6 @@ func (s *batchScanner) advanceToOffset(offset int64) (bool, error) {
 		if s.header.lastOffset >= offset {
 			return true, nil
 		}
-		s.passedPos, s.passedSize = s.header.pos, s.header.size
 	}
 }
 

@@ -229,16 +229,19 @@ func TestDamagedEpochOfSyncedBatchKeepsTheEpochs(t *testing.T) {
 	}
 }
 
-// The search for an offset stops at an earlier batch whose offset is too high. The follower must fetch all that is cut off.
+// An earlier batch whose offset is too high does not mislead a truncation. One into that batch removes all of it.
 func TestTruncationAtDamagedOffsetLeavesNoHole(t *testing.T) {
 	l := restartDamaged(t, cleanStop, 1<<20, func(l *Log) {
 		for range 10 {
 			mustAppend(t, l, testBatch(t, 3, 100, 1000))
 		}
 	}, func(b [][]byte) { b[2][7] ^= 64 })
-	noError(t, errorOf(truncateTo(l, 27)))
-	if l.LogEndOffset() != 6 {
-		t.Errorf("the log ends at %d, and has the batches %v", l.LogEndOffset(), baseOffsets(t, l))
+	batchSize := l.Size() / 10
+	for _, tt := range []struct{ offset, end int64 }{{27, 27}, {8, 6}} {
+		noError(t, errorOf(truncateTo(l, tt.offset)))
+		if l.LogEndOffset() != tt.end || l.Size() != tt.end/3*batchSize {
+			t.Errorf("after a truncation to %d the log ends at %d, and has %d batches", tt.offset, l.LogEndOffset(), l.Size()/batchSize)
+		}
 	}
 }
 

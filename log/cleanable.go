@@ -90,18 +90,42 @@ func (s *cleanableSegment) FirstBatchTimestamp() (int64, error) {
 	return s.log.firstTimestampLocked(s.segment)
 }
 
-func (s *cleanableSegment) NextOffset() (int64, error) { return s.log.endOfSegment(s.segment) }
+func (s *cleanableSegment) NextOffset() (int64, error) {
+	next, err := s.log.endOfSegment(s.segment)
+	if isCorruptBatch(err) || s.log.damage.Load() != nil {
+		_, next = s.log.SegmentAround(s.segment.baseOffset) // the last headers cannot be trusted
+		err = nil
+	}
+	return next, err
+}
+
+func (s *cleanableSegment) verify(progress func(bytes int) error) ([]byteRange, error) {
+	v, err := s.log.openVerifier(s.segment)
+	if err != nil {
+		return nil, err
+	}
+	defer v.close()
+	v.readTo, v.opensAll = v.size, true
+	for reported := int64(0); ; {
+		more, err := v.advance(0)
+		if err == nil && v.pos-reported >= verifierWindowSize {
+			err = progress(int(v.pos - reported))
+			reported = v.pos
+		}
+		if !more || err != nil {
+			return v.lost, err
+		}
+	}
+}
 
 func (s *cleanableSegment) PositionBefore(offset int64) (int64, error) {
-	o, err := s.log.acquireSegment(s.segment, false)
+	v, err := s.log.openVerifier(s.segment)
 	if err != nil {
 		return 0, err
 	}
-	defer o.file.release()
-	scan := s.log.manager.pooledScanner()
-	defer s.log.manager.scanners.Put(scan)
-	err = o.seekScannerToOffset(scan, offset, s.segment.size.Load())
-	return scan.next, err
+	defer v.close()
+	err = v.seek(offset)
+	return v.pos, err
 }
 
 func (s *cleanableSegment) ReadAt(p []byte, pos int64) (int, error) {

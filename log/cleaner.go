@@ -259,8 +259,8 @@ func (c *Cleaner) throttle(ctx context.Context, bytes int) error {
 }
 
 // CleanOnce is one step of Run. It compacts the dirtiest log, if one is dirty enough, and applies retention to all
-// compacted logs. It reports whether it compacted a log. If a log cannot be compacted, for example because its bytes
-// are corrupt, CleanOnce returns an error and skips that log from then on.
+// compacted logs. It reports whether it compacted a log. If a log cannot be compacted, for example because a transaction
+// index is corrupt, CleanOnce returns an error and skips that log from then on. It skips a log with damaged batches until the repair.
 func (c *Cleaner) CleanOnce(ctx context.Context) (cleaned bool, err error) {
 	c.retryHolds(ctx)
 	filthiest, err := c.grabFilthiest()
@@ -291,6 +291,9 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 			continue
 		}
 		log.RollIfOverdue(nowMs)
+		if len(log.Damage()) > 0 {
+			continue // a pass would remove tombstones whose older values come back with the repair
+		}
 		l, err := findCleanable(log, checkpoint, hasCheckpoint, nowMs)
 		if errors.Is(err, errSegmentGone) || errors.Is(err, ErrClosed) {
 			continue // deleted or replaced during the assessment; the next call assesses it again
@@ -451,7 +454,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	switch {
 	case vfs.IsDiskError(err):
 		c.opts.OnDirFailure(l.log.DataDir(), err)
-	case vfs.IsDescriptorOrMemoryShortage(err), vfs.IsDiskFull(err): // a later pass will retry
+	case vfs.IsDescriptorOrMemoryShortage(err), vfs.IsDiskFull(err), errors.Is(err, ErrDamaged): // a later pass will retry
 	default:
 		c.markUncleanable(l.partition)
 	}

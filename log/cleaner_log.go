@@ -17,6 +17,9 @@ type CleanableLog interface {
 	LogEndOffset() int64
 	LastStableOffset() int64
 
+	Damage() []Damage
+	AcceptedLosses() []OffsetRange
+
 	// RollIfOverdue closes the active segment if it has exceeded max.compaction.lag.ms. The log reports a failure itself.
 	RollIfOverdue(nowMs int64)
 
@@ -72,6 +75,9 @@ type CleanableSegment interface {
 	PositionBefore(offset int64) (int64, error)
 	// ReadAt reads from the segment's .log file.
 	ReadAt(p []byte, pos int64) (int, error)
+	// verify returns a [DamageError] if the segment has damage whose loss is not accepted. Otherwise it returns the ranges of the file
+	// that hold no intact batch. It calls progress with the bytes that it has read since the last call, and stops at an error of that.
+	verify(progress func(bytes int) error) (lost []byteRange, err error)
 }
 
 // CleanedSegment is a segment that compaction writes. One goroutine uses it.

@@ -59,6 +59,11 @@ func (l *memoryLog) LastRecordsOfProducers() map[int64]LastRecord { return l.las
 func (l *memoryLog) SyncForCompaction(int64) error                { return nil }
 func (l *memoryLog) DeleteOldSegments() (int, error)              { l.deleted++; return 0, nil }
 
+func (l *memoryLog) Damage() []Damage              { return nil }
+func (l *memoryLog) AcceptedLosses() []OffsetRange { return nil }
+
+func (s *memorySegment) verify(func(int) error) ([]byteRange, error) { return nil, nil }
+
 func (l *memoryLog) CleanableSegments() []CleanableSegment {
 	l.replacing.Lock()
 	defer l.replacing.Unlock()

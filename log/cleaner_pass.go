@@ -43,7 +43,8 @@ type cleanerPass struct {
 	slice                  timeslice.Slice // the pass holds no lock between its steps
 	stats                  CleanStats
 
-	baseOffsets []int64 // of the segments when the pass began to read; see verifyingVisitor
+	baseOffsets []int64               // of the segments when the pass began to read; see verifyingVisitor
+	lostBytes   map[int64][]byteRange // of each segment that has been verified, by its base offset
 }
 
 // clean compacts the log and returns the first offset that stays dirty.
@@ -158,11 +159,27 @@ func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransact
 }
 
 // readBatches verifies each batch of the segment from position on, and calls fn for it. If flush is not nil, it is called after each
-// full read buffer has been processed. The buffer grows temporarily if a batch does not fit.
+// full read buffer has been processed. It leaves out damaged bytes whose loss is accepted.
 func (p *cleanerPass) readBatches(segment CleanableSegment, position int64, bytesRead *int64,
 	fn func(h *protocol.RecordBatch, batch []byte) error, flush func() error) error {
+	size := segment.Size()
+	lost, err := p.verifySegment(segment)
+	if err != nil {
+		return err
+	}
 	fn = p.verifyingVisitor(segment, fn)
-	size, usual := segment.Size(), p.buffer
+	for _, r := range lost {
+		if err := p.readRange(segment, position, r.from, bytesRead, fn, flush); err != nil {
+			return err
+		}
+		position = max(position, r.to)
+	}
+	return p.readRange(segment, position, size, bytesRead, fn, flush)
+}
+
+// readRange is readBatches for the batches between two positions. The buffer grows temporarily if a batch does not fit.
+func (p *cleanerPass) readRange(segment CleanableSegment, position, size int64, bytesRead *int64, fn batchVisitor, flush func() error) error {
+	usual := p.buffer
 	defer func() { p.buffer = usual }()
 	for position < size {
 		if err := p.stopped(); err != nil {

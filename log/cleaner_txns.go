@@ -40,7 +40,7 @@ func (c *cleanedTransactions) beginAbortedUpTo(offset int64) {
 	for n := len(c.aborted); n > 0 && c.aborted[n-1].FirstOffset <= offset; n-- {
 		txn := c.aborted[n-1]
 		c.aborted = c.aborted[:n-1]
-		if c.ongoing[txn.ProducerID] == nil {
+		if known := c.ongoing[txn.ProducerID]; known == nil || known.txn.LastOffset < txn.FirstOffset {
 			c.ongoing[txn.ProducerID] = &ongoingTxn{txn: txn}
 		}
 	}
@@ -50,6 +50,11 @@ func (c *cleanedTransactions) beginAbortedUpTo(offset int64) {
 // batch of an aborted transaction, or a marker whose transaction has no batch left.
 func (c *cleanedTransactions) observeBatchCanDrop(h *protocol.RecordBatch, batch []byte) (canDiscard bool, err error) {
 	c.beginAbortedUpTo(h.LastOffset())
+	// If the loss of an abort marker was accepted, its transaction ends at the marker's offset all the same. Otherwise the producer's
+	// later transactions would be removed as aborted.
+	if known := c.ongoing[h.ProducerID]; known != nil && known.txn.LastOffset < h.BaseOffset {
+		delete(c.ongoing, h.ProducerID)
+	}
 	if h.IsControl() {
 		return c.onControlBatch(h, batch)
 	}

@@ -12,7 +12,31 @@ import (
 )
 
 // Compaction deletes records because of the keys and offsets of other records, and because of the transaction indexes. So it
-// verifies all three. A pass that finds damage fails, and the log is not compacted again before the next start.
+// verifies all three. A pass that finds damaged batches fails, and the log is compacted again when they are repaired or given up.
+// After a wrong transaction index, it is not compacted before the next start.
+
+// verifySegment verifies a whole segment before the pass uses any of its batches, and returns the bytes to leave out. A rewrite would
+// otherwise hide what only the neighbors of a batch or the index show, such as a short file.
+func (p *cleanerPass) verifySegment(segment CleanableSegment) ([]byteRange, error) {
+	if lost, isVerified := p.lostBytes[segment.BaseOffset()]; isVerified {
+		return lost, nil
+	}
+	lost, err := segment.verify(func(bytes int) error {
+		p.slice.Yield()
+		if err := p.stopped(); err != nil {
+			return err
+		}
+		return p.throttle(bytes)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if p.lostBytes == nil {
+		p.lostBytes = make(map[int64][]byteRange)
+	}
+	p.lostBytes[segment.BaseOffset()] = lost
+	return lost, nil
+}
 
 // batchVisitor is called with a stored batch and its header.
 type batchVisitor func(h *protocol.RecordBatch, batch []byte) error
@@ -53,7 +77,11 @@ func (p *cleanerPass) verifyAbortedTxns() error {
 	v := txnVerifier{start: p.log.LocalStartOffset(), end: p.firstUncleanableOffset, aborted: map[int64][]AbortedTxn{}, committed: map[int64]bool{}}
 	aborted = slices.DeleteFunc(aborted, func(t AbortedTxn) bool { return t.FirstOffset >= v.end })
 	from := p.firstDirtyOffset
+	v.lost = p.log.AcceptedLosses()
 	for _, t := range aborted {
+		if slices.ContainsFunc(v.lost, func(r OffsetRange) bool { return r.From <= t.LastOffset && t.LastOffset < r.To }) {
+			continue // the entry is all that is left of its marker
+		}
 		v.aborted[t.ProducerID] = append(v.aborted[t.ProducerID], t)
 		from = min(from, t.FirstOffset)
 	}
@@ -88,10 +116,15 @@ type txnVerifier struct {
 	end       int64
 	aborted   map[int64][]AbortedTxn // index entries whose markers are still to come, by producer id; no list is empty
 	committed map[int64]bool         // producers whose open transaction has a batch that no entry covers
+	lost      []OffsetRange          // the accepted losses that are still to come
 }
 
 // observe is called for each batch, in log order. It returns errStopScan when nothing is left to check.
 func (v *txnVerifier) observe(h *protocol.RecordBatch, batch []byte) error {
+	for len(v.lost) > 0 && v.lost[0].From <= h.BaseOffset {
+		v.lost = v.lost[1:]
+		clear(v.committed) // their markers may be lost
+	}
 	if h.BaseOffset >= v.end && len(v.aborted)+len(v.committed) == 0 {
 		return errStopScan
 	}

@@ -124,7 +124,7 @@ func TestDeletedKeyStaysDeletedAfterCheckpointWasNotLowered(t *testing.T) {
 					}
 				}
 				return err
-			}, nil)
+			})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -3,6 +3,7 @@ package log
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -45,7 +46,13 @@ var ErrDamaged = fmt.Errorf("%w: the records are damaged on this replica", proto
 
 // DamageError says that a read has reached damage. The damage is in [Log.Damage] already, so the caller need not report it. The
 // caller must not skip the range: the same read succeeds after the repair.
-type DamageError struct{ Damage }
+type DamageError struct {
+	Damage
+	changed chan struct{}
+}
+
+// Changed returns a channel that is closed when the log's damage has changed since the read. A retry before that fails again.
+func (e *DamageError) Changed() <-chan struct{} { return e.changed }
 
 func (e *DamageError) Error() string {
 	return fmt.Sprintf("offsets %d to %d of %v are damaged in %s: %s", e.From, e.To-1, e.Partition, e.File, e.Cause)
@@ -60,6 +67,51 @@ func (e *DamageError) Unwrap() error { return ErrDamaged }
 type damageList struct {
 	Damaged  []Damage      `json:"damaged,omitempty"`
 	Accepted []OffsetRange `json:"accepted,omitempty"` // see Log.AcceptLoss
+
+	changed chan struct{} // closed when another list replaces this one
+}
+
+func (list *damageList) errorFor(i int) *DamageError {
+	return &DamageError{Damage: list.Damaged[i], changed: list.changed}
+}
+
+// passAccepted returns the first offset from offset on whose loss has not been accepted. list may be nil.
+func (list *damageList) passAccepted(offset int64) int64 {
+	if list != nil {
+		for _, r := range list.Accepted {
+			if r.From <= offset && offset < r.To {
+				offset = r.To
+			}
+		}
+	}
+	return offset
+}
+
+// firstFrom returns the first damaged or accepted range that ends above offset. The error is nil if its loss is accepted. Without
+// such a range, the result begins at the largest int64. list may be nil.
+func (list *damageList) firstFrom(offset int64) (first OffsetRange, damage *DamageError) {
+	first.From = math.MaxInt64
+	if list == nil {
+		return first, nil
+	}
+	if i := slices.IndexFunc(list.Accepted, func(r OffsetRange) bool { return r.To > offset }); i >= 0 {
+		first = list.Accepted[i]
+	}
+	if i := slices.IndexFunc(list.Damaged, func(d Damage) bool { return d.To > offset }); i >= 0 && list.Damaged[i].From < first.From {
+		return OffsetRange{list.Damaged[i].From, list.Damaged[i].To}, list.errorFor(i)
+	}
+	return first, nil
+}
+
+// damageErrorIn returns a [DamageError] if known damage overlaps the offsets [from, to), and otherwise nil.
+func (l *Log) damageErrorIn(from, to int64) error {
+	if list := l.damage.Load(); list != nil {
+		from = max(from, l.logStartOffset.Load())
+		if i := slices.IndexFunc(list.Damaged, func(d Damage) bool { return max(d.From, from) < min(d.To, to) }); i >= 0 {
+			return list.errorFor(i)
+		}
+	}
+	return nil
 }
 
 // Damage returns the known damage at and above the local start offset, in the order of the offsets. It takes no lock, and costs
@@ -124,6 +176,7 @@ func (l *Log) noteDamage(d Damage) error {
 // calls it after the replacement is synced and readers can see it. If a crash comes between the two, the range is only repaired once
 // more. Locks and errors are as for [Log.noteDamage].
 func (l *Log) clearDamage(from, to int64) error {
+	l.allowRepairedGaps(from, to)
 	return l.changeDamage(func(list damageList) damageList {
 		cleared := OffsetRange{from, to}
 		return damageList{Damaged: withoutDamage(list.Damaged, cleared), Accepted: withoutRange(list.Accepted, cleared)}
@@ -153,11 +206,18 @@ func (l *Log) AcceptLoss(from, to int64) error {
 // changeDamage replaces the list with the result of change, which must not modify the slices that it gets.
 func (l *Log) changeDamage(change func(damageList) damageList) error {
 	isChanged, err := l.swapAndStoreDamage(change)
-	if notify := l.manager.onRepairNeeded.Load(); isChanged && notify != nil {
+	m := l.manager
+	if !isChanged || !m.running.Load() {
+		return err
+	}
+	if notify := m.onRepairNeeded.Load(); notify != nil {
 		(*notify)(l)
 	}
-	if m := l.manager; isChanged && m.running.Load() && m.opts.OnDamage != nil {
+	if m.opts.OnDamage != nil {
 		m.opts.OnDamage(l)
+	}
+	if m.onRetention.Load() != nil {
+		go l.WakeReaders() // the caller may hold the log's lock
 	}
 	return err
 }
@@ -174,14 +234,23 @@ func (l *Log) swapAndStoreDamage(change func(damageList) damageList) (isChanged 
 	if !isChanged && !l.isDamageUnstored {
 		return false, nil
 	}
-	if after.isEmpty() {
-		l.damage.Store(nil)
-	} else {
-		l.damage.Store(&after)
+	if isChanged {
+		l.setDamage(after)
 	}
 	err = l.storeDamage(after)
 	l.isDamageUnstored = err != nil
 	return isChanged, err
+}
+
+func (l *Log) setDamage(list damageList) {
+	var next *damageList
+	if !list.isEmpty() {
+		list.changed = make(chan struct{})
+		next = &list
+	}
+	if before := l.damage.Swap(next); before != nil {
+		close(before.changed)
+	}
 }
 
 func (list *damageList) isEmpty() bool { return len(list.Damaged) == 0 && len(list.Accepted) == 0 }

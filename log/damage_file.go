@@ -60,6 +60,6 @@ func (l *Log) loadDamage() error {
 		d := &list.Damaged[i]
 		d.Partition, d.File = l.partition, filepath.Join(l.Dir(), filepath.Base(d.File)) // the directory may have been moved
 	}
-	l.damage.Store(&list)
+	l.setDamage(list)
 	return nil
 }

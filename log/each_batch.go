@@ -9,43 +9,44 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+// eachBatchReadSize is how many bytes [Log.EachBatch] reads at once.
+const eachBatchReadSize = 512 << 10
+
 // EachBatch calls fn for each batch up to the current end of the log, beginning with the batch that holds offset from. It is
-// for data that the broker needs completely, like the state of a coordinator. It verifies and opens batches, and skips damaged parts.
-// For each damaged part it calls the function damaged with the range of offsets that cannot be read. The batch is valid
-// until fn returns.
-func (l *Log) EachBatch(from int64, fn func(batch []byte) error, damaged func(from, to int64, err error)) error {
-	next, stop := max(from, l.logStartOffset.Load()), l.logEndOffset.Load()
-	var w damageTolerantScan
-	for next < stop {
-		seen := l.captureReaderView()
-		segments, end, activeSize := l.segmentsAndEnd()
-		i := max(segments.floor(next), 0)
-		s, limit, size := segments[i], end, activeSize
-		if i < len(segments)-1 {
-			limit, size = segments[i+1].baseOffset, s.size.Load()
-		}
-		if next >= end {
-			return nil // the log was truncated during the scan
-		}
-		if size == 0 {
-			next = limit
-			continue
-		}
-		o, err := l.acquireSegment(s, false)
-		if err != nil {
-			if l.changedSince(seen, err) {
-				continue
+// for data that the broker needs completely, like the state of a coordinator. It verifies and opens the batches, and stops at
+// damage with a [DamageError]. The batch is valid until fn returns.
+func (l *Log) EachBatch(from int64, fn func(batch []byte) error) error {
+	var buf []byte
+	for stop := l.LogEndOffset(); from < stop; {
+		data, err := l.ReadVerified(max(from, l.LocalStartOffset()), eachBatchReadSize, UpToLogEnd)
+		if outside, ok := errors.AsType[*OffsetOutOfRangeError](err); ok {
+			if outside.Asked > outside.End {
+				return nil // the log was truncated during the scan
 			}
-			return l.fail("read", err)
+			continue // its start offset has risen
 		}
-		w.reset(o.file.f, o.path, size, next, limit)
-		w.opensFor = l
-		err = w.run(fn, damaged)
-		o.file.release()
+		if err != nil || data.Region.Size() == 0 {
+			return err
+		}
+		buf, err = data.Region.AppendOpened(buf[:0])
+		data.Region.Release()
 		if err != nil {
 			return err
 		}
-		next = max(next, limit)
+		for rest := buf; len(rest) > 0; {
+			offset, _, size, err := protocol.PeekBatch(rest)
+			if err == nil && size > len(rest) {
+				err = ErrTruncated
+			}
+			if err != nil || offset >= stop {
+				return err
+			}
+			if err := fn(rest[:size]); err != nil {
+				return err
+			}
+			rest = rest[size:]
+		}
+		from = data.NextOffset
 	}
 	return nil
 }
@@ -59,8 +60,6 @@ type damageTolerantScan struct {
 	next int64 // offset of the next record wanted
 	end  int64 // offset at which the segment ends
 
-	opensFor *Log // whose keys open the batches; nil if they are wanted as they are stored
-
 	window []byte
 	at     int64 // file position of window[0]
 }
@@ -73,15 +72,9 @@ func (w *damageTolerantScan) reset(file File, path string, size, next, end int64
 
 func (w *damageTolerantScan) run(fn func(batch []byte) error, damaged func(from, to int64, err error)) error {
 	var failure error // why the previous batch could not be read, or nil
-	var opener batchOpener
 	for w.pos < w.size {
 		batch, last, err := w.verifiedBatchAt(w.pos)
 		size := int64(len(batch))
-		if l := w.opensFor; err == nil && l != nil {
-			if _, batch, err = opener.open(l.Config(), l.partition.Partition, nil, batch); err != nil {
-				err = &CorruptBatchError{Path: w.path, Pos: w.pos, Err: err}
-			}
-		}
 		switch {
 		case isCorruptBatch(err):
 			if failure == nil {

@@ -2,6 +2,7 @@ package log
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestEachBatchPassesOverWhatIsDamaged(t *testing.T) {
+func TestEachBatchPassesOnlyAcceptedLosses(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		damage  func(b []byte) // of the fourth batch of the first segment and all after it
@@ -43,10 +44,20 @@ func TestEachBatchPassesOverWhatIsDamaged(t *testing.T) {
 			want := []int64{}
 			damaged := []string{}
 			seen := []int64{}
-			err = l.EachBatch(1, func(batch []byte) error {
-				seen = append(seen, int64(binary.BigEndian.Uint64(batch)))
-				return nil
-			}, func(from, to int64, _ error) { damaged = append(damaged, fmt.Sprintf("%d-%d", from, to)) })
+			load := func() error {
+				seen = nil
+				return l.EachBatch(1, func(batch []byte) error {
+					seen = append(seen, int64(binary.BigEndian.Uint64(batch)))
+					return nil
+				})
+			}
+			err = load()
+			if d, ok := errors.AsType[*DamageError](err); ok {
+				damaged = append(damaged, fmt.Sprintf("%d-%d", d.From, d.To))
+				if err = l.AcceptLoss(d.From, d.To); err == nil {
+					err = load()
+				}
+			}
 			if err != nil {
 				t.Fatal(err)
 			}

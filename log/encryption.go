@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -94,7 +95,7 @@ func (r *Region) IsEncrypted() bool { return r.encrypted != nil }
 
 // AppendOpened appends the batches of the region to dst as clients get them, that is, decrypted. It decrypts in place, so dst
 // needs no more capacity than for [Region.AppendStored]. In an encrypted region it stops at the first batch that is incomplete or
-// fails authentication, and returns the earlier batches together with a [CorruptBatchError].
+// fails authentication, and returns the earlier batches together with a [DamageError] or a [CorruptBatchError].
 func (r *Region) AppendOpened(dst []byte) ([]byte, error) {
 	stored, err := r.AppendStored(dst)
 	if err != nil || r.encrypted == nil {
@@ -111,18 +112,39 @@ func (r *Region) AppendOpened(dst []byte) ([]byte, error) {
 			dst, err = cfg.appendOpened(dst, stored[:size], l.partition.Partition)
 		}
 		if err != nil {
-			return dst, &CorruptBatchError{Path: r.encrypted.path, Pos: r.pos + r.size - int64(len(stored)), Err: err}
+			pos := r.pos + r.size - int64(len(stored))
+			if damage := r.findDamage(pos); damage != nil {
+				return dst, damage
+			}
+			return dst, &CorruptBatchError{Path: r.encrypted.path, Pos: pos, Err: err}
 		}
 		stored = stored[size:]
 	}
 	return dst, nil
 }
 
-// checkGapIsAuthentic is called if a read of an encrypted segment asks for an offset that no batch contains. Compaction leaves such gaps.
-// But a gap also appears if the offset or length in a batch header was altered on the disk, and consumers would then skip records without
-// an error. To detect that, checkGapIsAuthentic decrypts the batch before the gap, which fails if its header was altered.
-func (o *openSegment) checkGapIsAuthentic(scan *batchScanner) error {
-	passed := Region{file: o.file, pos: scan.passedPos, size: scan.passedSize, encrypted: o}
-	_, err := passed.AppendOpened(nil)
-	return err
+// findDamage is called if a batch of the region, at the file position pos, cannot be opened. It returns the damage there as a
+// [DamageError], or nil if there is none, as when a key is missing.
+func (r *Region) findDamage(pos int64) *DamageError {
+	o := r.encrypted
+	if o.segment == nil {
+		return nil // a block from the object store
+	}
+	v, err := o.log.openVerifier(o.segment)
+	if err != nil {
+		return nil
+	}
+	defer v.close()
+	v.opensAll = true
+	err = v.seekBack(pos-1, math.MaxInt64)
+	for more := true; more && err == nil && v.pos <= pos; {
+		more, err = v.advance(0)
+		if damage, ok := errors.AsType[*DamageError](err); ok {
+			if v.pos > pos {
+				return damage
+			}
+			more, err = true, nil
+		}
+	}
+	return nil
 }

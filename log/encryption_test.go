@@ -81,7 +81,7 @@ func TestEncryptedLogServesWhatAPlainOneStores(t *testing.T) {
 		t.Errorf("Read: %q, %v", got, err)
 	}
 	var loaded []byte
-	err := l.EachBatch(0, func(b []byte) error { loaded = append(loaded, b...); return nil }, func(_, _ int64, err error) { t.Error(err) })
+	err := l.EachBatch(0, func(b []byte) error { loaded = append(loaded, b...); return nil })
 	if err != nil || !bytes.Equal(loaded, want) {
 		t.Errorf("EachBatch: %q, %v", loaded, err)
 	}
@@ -92,12 +92,13 @@ func TestEncryptedLogServesWhatAPlainOneStores(t *testing.T) {
 
 // Each bit is changed once as a disk would change it, and once by an attacker who corrects the checksum.
 func TestChangedBitOfEncryptedLogIsNeverServed(t *testing.T) {
-	l := testLog(t, testManager(t, t.TempDir(), nil), encryptedConfig())
+	fsys := newFaultyFS()
+	l := testLog(t, testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys }), encryptedConfig())
 	appendSample(t, l)
 	want, _ := consume(l)
-	stored := storedSegments(t, l)
 	path := filepath.Join(l.Dir(), "00000000000000000000.log")
-	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	stored := contentOf(t, fsys, path)
+	file, err := fsys.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +117,9 @@ func TestChangedBitOfEncryptedLogIsNeverServed(t *testing.T) {
 			}
 			file.WriteAt(changed, 0)
 			got, err := consume(l)
-			if !errors.Is(err, protocol.ErrCorruptMessage) || !strings.Contains(err.Error(), path) || !bytes.HasPrefix(want, got) {
+			isRejected := errors.Is(err, ErrDamaged) || errors.Is(err, protocol.ErrCorruptMessage) // the latter for an unknown key
+			noError(t, l.clearDamage(0, l.LogEndOffset()))
+			if !isRejected || !strings.Contains(err.Error(), path) || !bytes.HasPrefix(want, got) {
 				t.Fatalf("byte %d of the batch at %d, bit %d: %d bytes were served, then %v", i/16, start, i%8, len(got), err)
 			}
 		}

@@ -53,6 +53,14 @@ func extractOwnEntries(recoveryPoints map[protocol.TopicPartition]int64) (own ma
 // compaction may leave gaps below offset without recovery mistaking them for lost data.
 // It also removes the files that a failed pass has left.
 func (l *Log) SyncForCompaction(offset int64) error {
+	if err := l.allowCompactionBelow(offset); err != nil {
+		return err
+	}
+	return l.syncForRewrite(offset)
+}
+
+// syncForRewrite is [Log.SyncForCompaction] for a repair, which rewrites segments that are known to be damaged.
+func (l *Log) syncForRewrite(offset int64) error {
 	if err := l.flushTo(offset); err != nil {
 		return l.fail("flush", err)
 	}

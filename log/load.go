@@ -48,6 +48,9 @@ type logLoad struct {
 	gapsBelow int64
 	compacted bool // there is evidence that the log has been compacted
 
+	denseFrom    int64 // the checkpoint's entry for the dense offset, see dense.go
+	hasDenseFrom bool
+
 	segments  segmentList
 	indexed   map[int64]bool // segments that have an offset index
 	orphans   []int64        // the base offsets of offset indexes without a segment
@@ -367,6 +370,7 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 		gapsBelow = r.segments.active().baseOffset
 	}
 	l.gapsBelow.Store(gapsBelow)
+	l.denseFrom.Store(r.denseOffset())
 	if r.noEpochs {
 		c, err := l.rebuildEpochsFromBatches(r.segments)
 		if err != nil {

@@ -156,6 +156,7 @@ type Log struct {
 	durableOffset     atomic.Int64 // like syncedOffset, but also counts batches that are synced only in the directory's [journal]
 	lastFlushMs       atomic.Int64
 	gapsBelow         atomic.Int64 // recovery does not take a gap between segments below this offset for lost data; see gaps.go
+	denseFrom         atomic.Int64 // a gap before a segment that begins above this offset is damage; see dense.go
 	cleanBelow        atomic.Int64 // CompactionBounds.CleanBelow as taken over from the log that this one was copied from
 	removedBelow      atomic.Int64 // see CompactionBounds
 

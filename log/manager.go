@@ -152,6 +152,7 @@ type Manager struct {
 	cleaner   *Cleaner        // nil if compaction is off
 	clusterID string
 	nodeID    int32
+	opened    time.Time // see period
 	wasClean  bool
 	// wereAllDirsUsed is false if a data directory was new or offline at the start.
 	wereAllDirsUsed bool
@@ -180,6 +181,9 @@ type Manager struct {
 
 	rejected rejectedBatches
 
+	checkRate        atomic.Int64 // see SetCheckRate
+	checkRateChanged chan struct{}
+
 	askRemovalLimit atomic.Pointer[func(context.Context, []RemovalQuery) []RemovalLimit] // see LimitRemovals
 
 	producerLimit producerLimit
@@ -192,6 +196,7 @@ type Manager struct {
 	groupBuffers sync.Pool // of *[]byte, for the combined writes of AppendGroup
 	scanners     sync.Pool // of *batchScanner
 	longScanners sync.Pool // of *batchScanner with large windows
+	verifiers    sync.Pool // of *batchVerifier
 
 	changing sync.Mutex // held while logs are created, swapped or deleted; taken before the locks of a log
 
@@ -219,6 +224,7 @@ func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 		logs: make(map[protocol.TopicPartition]*Log), futures: make(map[protocol.TopicPartition]*Log),
 		broken: make(map[protocol.TopicPartition]*brokenLog), kick: make(chan struct{}, 1),
 	}
+	m.opened, m.checkRateChanged = opts.Now(), make(chan struct{}, 1)
 	m.codecs = limit.NewWorkPool(opts.Memory.Open(mempool.Codecs))
 	m.groupBuffers.New = func() any { return new([]byte) }
 	m.scanners.New = func() any { return newBatchScanner(scanWindow) }

@@ -294,6 +294,7 @@ func (r *dirLoad) loadOne(name string) {
 			journal: r.journal, lostMemory: !r.clean && r.notes == nil, gapsBelow: r.gapsBelowOf(tp, -1),
 		}
 		_, load.compacted = r.compacted[tp]
+		load.denseFrom, load.hasDenseFrom = r.own[withPrefix(densePrefix, tp)]
 		if suffix != "" && !r.clean {
 			load.recoveryPoint = 0 // it may be that of a later copy, if this one could not be deleted
 		} else if n, ok := r.notes[tp]; ok && suffix == "" {

@@ -105,7 +105,7 @@ func TestDeletedKeyStaysDeletedAfterMove(t *testing.T) {
 			}
 		}
 		return err
-	}, nil)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,8 +14,27 @@ import (
 // If offset is between the limit and the log end offset, inclusive, the returned region is empty. If offset is above the
 // log end offset or below [Log.LocalStartOffset], the error is an [OffsetOutOfRangeError]. [Log.ReadForClient] also reads
 // the object store.
+//
+// The batches are verified, unless they are trusted (see trust.go). The region ends before any damage, and a read that begins at
+// damage fails with a [DamageError].
 func (l *Log) ReadLocal(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (FetchData, error) {
-	return l.readLocal(offset, maxBytes, storedSizes, upTo, minOneBatch)
+	return l.readLocal(readRequest{offset: offset, maxBytes: int64(maxBytes), upTo: upTo, minOneBatch: minOneBatch})
+}
+
+// ReadVerified is [Log.ReadLocal] with at least one batch, but it verifies trusted batches too. It is for readers that keep what
+// they read, such as an upload.
+func (l *Log) ReadVerified(offset int64, maxBytes int, upTo UpTo) (FetchData, error) {
+	return l.readLocal(readRequest{offset: offset, maxBytes: int64(maxBytes), upTo: upTo, minOneBatch: true, trustsNothing: true})
+}
+
+// readRequest holds the arguments of a read.
+type readRequest struct {
+	offset        int64
+	maxBytes      int64
+	sizes         sizeRule
+	upTo          UpTo
+	minOneBatch   bool
+	trustsNothing bool
 }
 
 // sizeRule says which size of an encrypted batch counts towards the maxBytes of a read. Encryption makes a batch larger by
@@ -29,11 +48,12 @@ const (
 
 // readLocal implements [Log.ReadLocal]. A read takes no lock, so retention, compaction or a truncation can change the files while
 // it runs. readLocal repeats a read that such a change may have disturbed.
-func (l *Log) readLocal(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, minOneBatch bool) (FetchData, error) {
+func (l *Log) readLocal(q readRequest) (FetchData, error) {
+	q.maxBytes = max(q.maxBytes, 0)
 	for {
 		seen := l.captureReaderView()
-		data, err := l.read(offset, maxBytes, sizes, upTo, minOneBatch)
-		if upTo == UpToLastStable && err == nil && (seen.truncating || l.truncations.Load() != seen.truncations) {
+		data, err := l.read(q)
+		if q.upTo == UpToLastStable && err == nil && (seen.truncating || l.truncations.Load() != seen.truncations) {
 			// A truncation ran during the read, so retry. It may have removed an abort marker and its index entry after the
 			// last stable offset was loaded, and the aborted records would then appear to be committed.
 			data.Region.Release()
@@ -79,7 +99,8 @@ func (l *Log) changedSince(v readerView, err error) bool {
 }
 
 // read makes one attempt to read. The result comes from a single segment, even if maxBytes would allow more.
-func (l *Log) read(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, minOneBatch bool) (FetchData, error) {
+func (l *Log) read(q readRequest) (FetchData, error) {
+	offset, upTo := q.offset, q.upTo
 	data := FetchData{FirstOffset: offset, NextOffset: offset, HighWatermark: l.highWatermark.Load(), LastStableOffset: l.LastStableOffset()}
 	// Load the segments after the last stable offset, so that they contain the markers of all transactions below that offset. An
 	// older list could lack the segment with an abort marker, and the aborted records would appear to be committed.
@@ -90,8 +111,7 @@ func (l *Log) read(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, minOne
 	if err := l.Err(); err != nil {
 		return data, err
 	}
-	i := segments.floor(offset)
-	if offset < data.LogStartOffset || offset > end || i < 0 {
+	if offset < data.LogStartOffset || offset > end || offset < segments[0].baseOffset {
 		return data, &OffsetOutOfRangeError{Partition: l.partition, Asked: offset, LogStart: data.LogStartOffset, End: end}
 	}
 	limit := end
@@ -101,126 +121,209 @@ func (l *Log) read(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, minOne
 	case UpToLastStable:
 		limit = min(data.LastStableOffset, end)
 	}
-	if offset >= limit || (maxBytes <= 0 && !minOneBatch) {
+	if q.maxBytes == 0 && !q.minOneBatch {
 		return data, nil
 	}
-	// Find the first segment that has a batch at or after offset. That is usually segment i, but compaction may have removed the
-	// last batches of that segment.
-	limitSegment := len(segments) - 1
-	if limit < end {
-		limitSegment = segments.floor(limit)
-	}
-	for ; i <= limitSegment; i++ {
-		r := segmentRead{
-			log: l, segment: segments[i], offset: offset, maxBytes: int64(max(maxBytes, 0)), sizes: sizes, minOneBatch: minOneBatch,
-			end: segments[i].size.Load(), nextOffset: limit,
-		}
+	// Read up to the next range that is damaged or given up. If there is no batch before it, fail or go on behind it.
+	for list := l.damage.Load(); q.offset < limit; {
+		barrier, damage := list.firstFrom(q.offset)
+		r := segmentRead{readRequest: q, log: l, limit: min(limit, barrier.From)}
+		r.trustsNothing = q.trustsNothing || barrier.From < limit
+		i, err := r.runOnSegments(segments, end, activeSize)
 		switch {
-		case i < len(segments)-1 && i < limitSegment:
-			r.nextOffset = segments[i+1].baseOffset
-		case i == len(segments)-1:
-			r.end = activeSize
-		}
-		if i == limitSegment && limit < end {
-			r.limit, r.limited, r.limitSlot = limit, true, int(upTo)&1
-		}
-		if r.end == 0 {
-			continue
-		}
-		found, err := r.run()
-		if err != nil {
+		case err != nil:
 			return data, err
-		}
-		if found {
+		case r.region.Size() > 0:
+			if upTo == UpToLastStable {
+				// A transaction whose abort marker was given up must not be listed behind that marker. The consumer would never see the
+				// marker, and would skip the producer's later records too. So the search begins at q.offset.
+				if data.AbortedTransactions, err = l.abortedBetween(segments, i, q.offset, r.nextOffset); err != nil {
+					r.region.Release()
+					return data, err
+				}
+			}
 			data.Region, data.NextOffset, data.FirstBatchTooBig = r.region, r.nextOffset, r.firstTooBig
-			break
+			return data, nil
+		case barrier.From >= limit:
+			return data, nil
+		case damage != nil:
+			return data, damage
 		}
-	}
-	if upTo == UpToLastStable && data.Region.Size() > 0 {
-		aborted, err := l.abortedBetween(segments, i, offset, data.NextOffset)
-		if err != nil {
-			data.Region.Release()
-			return data, err
-		}
-		data.AbortedTransactions = aborted
+		q.offset = barrier.To
 	}
 	return data, nil
 }
 
 // segmentRead finds the region of one segment that serves a read.
 type segmentRead struct {
-	log         *Log
-	segment     *segment
-	offset      int64
-	maxBytes    int64
-	sizes       sizeRule
-	minOneBatch bool
-	end         int64 // file position at which the readable batches end; at first the size of the segment
-	limited     bool  // the read ends at limit, inside this segment or at its end
-	limit       int64
-	limitSlot   int
+	readRequest
+	log     *Log
+	limit   int64 // the offset at which the readable batches end
+	segment *segment
+	size    int64 // of the segment
+	limited bool  // limit is inside this segment or at its end, and below the log end offset
 
+	// end is the file position at which the readable batches end. Only readTrusted uses it.
+	end    int64
 	region Region
-	// The caller sets nextOffset to the offset that follows the readable part of the segment. If maxBytes ends the region
-	// earlier, run lowers it to the offset that follows the region.
+	// nextOffset begins as the offset that follows the readable part of the segment. If the region ends earlier, it is lowered to
+	// the offset that follows the region.
 	nextOffset  int64
 	firstTooBig bool
 }
 
-// run looks for batches at or after r.offset in the segment. If it finds any, it sets r.region and returns true.
-func (r *segmentRead) run() (found bool, err error) {
+// runOnSegments reads from the first segment that has a batch at or after r.offset, and returns its index. That is usually the
+// segment that would hold the offset, but compaction may have removed the last batches of that segment.
+func (r *segmentRead) runOnSegments(segments segmentList, logEndOffset, activeSize int64) (int, error) {
+	if r.offset >= r.limit {
+		return 0, nil
+	}
+	last := len(segments) - 1
+	if r.limit < logEndOffset {
+		last = segments.floor(r.limit)
+	}
+	for i := segments.floor(r.offset); i <= last; i++ {
+		r.segment, r.size, r.nextOffset = segments[i], segments[i].size.Load(), r.limit
+		r.limited = i == last && r.limit < logEndOffset
+		isActive := i == len(segments)-1
+		if isActive {
+			r.size = activeSize
+		} else if i < last {
+			r.nextOffset = segments[i+1].baseOffset
+		}
+		if (isActive && r.size == 0) || r.segment.baseOffset >= r.limit {
+			break
+		}
+		if err := r.run(); err != nil || r.region.Size() > 0 {
+			return i, err
+		}
+	}
+	return 0, nil
+}
+
+// run sets r.region to the batches at or after r.offset in the segment, if there are any.
+func (r *segmentRead) run() error {
+	period := r.log.manager.period()
+	if !r.trustsNothing {
+		// Old bytes can mislead the search for trusted ones, so it proves nothing by failing. The verifier decides then.
+		nextOffset := r.nextOffset
+		if r.readTrusted(period) {
+			return nil
+		}
+		r.nextOffset, r.firstTooBig = nextOffset, false
+	}
+	return r.readAndVerify(period)
+}
+
+// setRegion makes a range of the file the result.
+func (r *segmentRead) setRegion(o *openSegment, pos, size int64) {
+	o.file.refs.Add(1) // the caller has a reference, so the file is open
+	r.region = Region{file: o.file, pos: pos, size: size}
+	if r.log.Config().Cipher != nil {
+		r.region.encrypted = o
+	}
+}
+
+// readAndVerify reads and verifies as many batches as fit. Behind the first batch it just stops at anything doubtful, which the next
+// read then examines.
+func (r *segmentRead) readAndVerify(period int64) error {
+	v, err := r.log.openVerifier(r.segment)
+	if err != nil {
+		return err
+	}
+	defer v.close()
+	if err := v.seek(r.offset); err != nil {
+		return err
+	}
+	if found, err := v.advance(r.offset); !found || v.header.lastOffset >= r.limit {
+		return err
+	}
+	first := v.header
+	counted := func(h *batchHeader) int64 {
+		if r.sizes == openedSizes {
+			return h.openedSize()
+		}
+		return h.size
+	}
+	left := r.maxBytes - counted(&first)
+	if left < 0 && !r.minOneBatch {
+		r.firstTooBig, r.nextOffset = true, r.offset
+		r.setRegion(v.open, first.pos, r.maxBytes)
+		return nil
+	}
+	v.readTo = v.pos + min(left, v.size) + headerPeekSize
+	for v.pos < v.size && left > 0 {
+		h, err := v.headerAt(v.pos)
+		if err != nil || counted(&h) > left || h.lastOffset >= r.limit || v.verify(h, false) != nil {
+			break
+		}
+		v.pass(h)
+		left -= counted(&h)
+	}
+	r.nextOffset = v.next
+	r.setRegion(v.open, first.pos, v.pos-first.pos)
+	// A trusted read that reaches the end of a segment continues at the next segment. That is wrong if batches are missing before it.
+	if v.pos < v.size || v.next == v.endOffset {
+		v.open.noteChecked(period, byteRange{first.pos, v.pos})
+	}
+	return nil
+}
+
+// readTrusted finds the region by the index and a few headers, without reading the records. It reports false if the region is not
+// trusted, or if no batch contains r.offset.
+func (r *segmentRead) readTrusted(period int64) bool {
 	l := r.log
+	writtenFrom := r.segment.written.trustedFrom(period)
+	if o := r.segment.open.Load(); writtenFrom >= r.size && (o == nil || o.checked.Load() == nil) {
+		return false
+	}
 	o, err := l.acquireSegment(r.segment, false)
 	if err != nil {
-		return false, err
+		return false
 	}
-	// A region takes over the reference to the file. Without a region, the reference must be released here.
-	defer func() {
-		if r.region.file == nil {
-			o.file.release()
-		}
-	}()
+	defer o.file.release()
 	scan := l.manager.pooledScanner()
 	defer l.manager.scanners.Put(scan)
+	r.end = r.size
 	if r.limited {
-		if r.end, err = cachedLimitPosition(o, scan, r.limit, r.end, r.limitSlot); err != nil {
-			return false, err
+		if r.end, err = cachedLimitPosition(o, scan, r.limit, r.size, int(r.upTo)&1); err != nil {
+			return false
 		}
-	}
-	var encrypted *openSegment
-	if l.Config().Cipher != nil {
-		encrypted = o
 	}
 	// Fast path: a consumer that keeps up asks for an offset at which a recent append has ended. If all later batches fit into
 	// maxBytes, the region is known without reading the index or the file.
-	if pos, ok := o.tail.positionOf(r.offset); ok && pos < r.end && r.end-pos <= r.maxBytes {
-		r.region = Region{file: o.file, pos: pos, size: r.end - pos, encrypted: encrypted}
-		return true, nil
+	if pos, ok := o.tail.positionOf(r.offset); ok && pos >= writtenFrom && pos < r.end && r.end-pos <= r.maxBytes {
+		r.setRegion(o, pos, r.end-pos)
+		return true
 	}
-	if err := o.seekScannerToOffset(scan, r.offset, r.end); err != nil {
-		return false, err
+	if o.seekScannerToOffset(scan, r.offset, r.end) != nil {
+		return false
 	}
-	found, err = scan.advanceToOffset(r.offset)
-	if encrypted != nil && err == nil && (!found || scan.header.baseOffset > r.offset) {
-		err = o.checkGapIsAuthentic(scan)
-	}
-	if !found || err != nil {
-		return false, err
+	if found, _ := scan.advanceToOffset(r.offset); !found || scan.header.baseOffset > r.offset {
+		return false
 	}
 	first := scan.header
+	// The header behind the region gives r.nextOffset, so the batch there must be trusted too.
+	isTrusted := func(end int64) bool {
+		return first.pos >= writtenFrom || o.checked.Load().covers(period, byteRange{first.pos, min(end+1, r.size)})
+	}
+	if !isTrusted(first.end()) {
+		return false
+	}
 	size := r.end - first.pos
-	fitsOpened := encrypted != nil && r.sizes == openedSizes && first.openedSize() <= r.maxBytes
+	fitsOpened := l.Config().Cipher != nil && r.sizes == openedSizes && first.openedSize() <= r.maxBytes
 	switch {
 	case size <= r.maxBytes:
 	case fitsOpened:
 		size = r.openedBatchesSize(scan)
 	default:
-		if size, err = r.wholeBatchesSize(o, scan, first); err != nil {
-			return false, err
-		}
+		size, err = r.wholeBatchesSize(o, scan, first)
 	}
-	r.region = Region{file: o.file, pos: first.pos, size: size, encrypted: encrypted}
-	return true, nil
+	if err != nil || !isTrusted(first.pos+size) {
+		return false
+	}
+	r.setRegion(o, first.pos, size)
+	return true
 }
 
 // wholeBatchesSize returns the total size of the whole batches that fit into maxBytes, starting with the batch first. If that batch
@@ -383,6 +486,7 @@ func (l *Log) bytesFrom(offset int64, upTo UpTo) (int64, error) {
 	case UpToLastStable:
 		limit = min(l.LastStableOffset(), end)
 	}
+	offset = l.damage.Load().passAccepted(offset)
 	if offset >= limit {
 		return 0, nil
 	}

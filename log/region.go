@@ -103,7 +103,7 @@ func (o *openFile) releaseChecked() error {
 	return nil
 }
 
-var errShortRegion = errors.New("the file is shorter than the region read from it")
+var errShortRegion = errors.New("the file is shorter than its batches")
 
 // readRange implements io.ReaderAt for the size bytes of the file that begin at pos. off is relative to pos.
 func (o *openFile) readRange(p []byte, pos, size, off int64) (int, error) {

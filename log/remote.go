@@ -188,7 +188,7 @@ func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (Fet
 // maxBytes limits the size of the decrypted batches, as [Region.AppendOpened] returns them. So the region of an encrypted topic
 // can be larger than maxBytes.
 func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch bool, reader string) (FetchData, error) {
-	data, err := l.readLocal(offset, maxBytes, openedSizes, upTo, minOneBatch)
+	data, err := l.readLocal(readRequest{offset: offset, maxBytes: int64(maxBytes), sizes: openedSizes, upTo: upTo, minOneBatch: minOneBatch})
 	localStart := data.LogStartOffset
 	store, remote := l.remotePart()
 	data.LogStartOffset = remote.earliest(localStart)

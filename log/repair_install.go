@@ -118,7 +118,7 @@ func (r *replacement) rewriteSegments() error {
 		return err
 	}
 	// Below the recovery point, a start takes no gap for a loss, and restores nothing from the journal.
-	if err := l.SyncForCompaction(cuts[len(cuts)-1].limit); err != nil {
+	if err := l.syncForRewrite(cuts[len(cuts)-1].limit); err != nil {
 		return err
 	}
 	w := &segmentRewrite{replacement: r, copied: r.batches()}

@@ -98,6 +98,10 @@ func (l *Log) copyBatches(f File, from, end int64) error {
 	var batches []byte
 	for pos := int64(0); from < end; pos += int64(len(batches)) {
 		data, err := l.ReadLocal(from, savedTailChunk, UpToLogEnd, true)
+		if damage, ok := errors.AsType[*DamageError](err); ok {
+			from, batches = damage.To, batches[:0] // no replica can repair a tail that is about to be truncated
+			continue
+		}
 		if err != nil {
 			return err
 		}

@@ -43,6 +43,7 @@ type segment struct {
 
 	open     atomic.Pointer[openSegment]
 	txnIndex atomic.Pointer[index.Txn] // nil if the segment has no aborted transactions
+	written  recentWrites              // see trust.go
 
 	// sideBytes is the total size of the segment's indexes and producer snapshot. It was measured when the .log file had
 	// logBytesWhenMeasured bytes. See Log.sideFileBytes.
@@ -175,6 +176,8 @@ type openSegment struct {
 	// looked up in this segment.
 	limits [2]offsetPosition
 	tail   recentEnds
+
+	checked atomic.Pointer[recentChecks] // nil until a read has verified batches
 }
 
 // recentEnds remembers the log end offset and the segment's size after each of the last appends. A reader that keeps up with the

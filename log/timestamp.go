@@ -47,6 +47,9 @@ func (l *Log) offsetForTimestamp(timestamp int64, upTo UpTo, codecs protocol.Cod
 			return l.firstRecordFromTimestamp(segments, timestamp, codecs)
 		})
 	}
+	if err == nil {
+		err = l.checkNoDamageBefore(found.Offset, limit, timestamp == TimestampMax)
+	}
 	if err != nil {
 		return none, l.fail("search by timestamp", err)
 	}
@@ -54,6 +57,23 @@ func (l *Log) offsetForTimestamp(timestamp int64, upTo UpTo, codecs protocol.Cod
 		return none, nil
 	}
 	return found, nil
+}
+
+// checkNoDamageBefore returns a [DamageError] if damaged records could be the true result of a search that has found offset. Their
+// timestamps are unknown, and a consumer that began at offset would skip them. For the largest timestamp, later damage counts too.
+func (l *Log) checkNoDamageBefore(offset, limit int64, isForMax bool) error {
+	// The search passes a segment by its largest timestamp, and does not notice if the segment is short or the next one is missing.
+	if offset > l.LocalStartOffset() {
+		data, err := l.ReadLocal(offset-1, 1, UpToLogEnd, true)
+		data.Region.Release()
+		if err != nil && !errors.Is(err, protocol.ErrOffsetOutOfRange) {
+			return err
+		}
+	}
+	if offset >= 0 && !isForMax {
+		limit = min(limit, offset)
+	}
+	return l.damageErrorIn(0, limit)
 }
 
 // retrySearch calls search again if the batches that it read were deleted or truncated during the search.
@@ -138,7 +158,7 @@ func (l *Log) maxTimestampOfLocked(s *segment) (int64, error) {
 // findMaxTimestamp returns the largest timestamp of a closed segment and its offset. It uses the last time index entry if
 // the batches confirm that entry, and otherwise scans all batches.
 func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
-	o, err := l.acquireSegment(s, false)
+	o, err := l.acquireOrRecreate(s)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -237,10 +257,20 @@ func (o *openSegment) confirmsTimeIndexEntry(e index.Entry) (bool, error) {
 // none, the time at which its file was last written.
 func (l *Log) retentionTimestampLocked(s *segment) (int64, error) {
 	t, err := l.maxTimestampOfLocked(s)
-	if err != nil || t >= 0 {
+	if err == nil && t < 0 {
+		t, err = l.lastModified(s)
+	}
+	if err != nil || l.damage.Load() == nil {
 		return t, err
 	}
-	return l.lastModified(s)
+	// Damaged records may be younger than the rest of the segment. If the leader deleted it now, the followers would delete their good
+	// copies early. So the segment is kept as long as the next one.
+	segments := *l.segments.Load()
+	if i := segments.floor(s.baseOffset) + 1; i < len(segments) && l.damageErrorIn(s.baseOffset, segments[i].baseOffset) != nil {
+		later, err := l.retentionTimestampLocked(segments[i])
+		return max(t, later), err
+	}
+	return t, nil
 }
 
 func (l *Log) lastModified(s *segment) (int64, error) {
@@ -259,11 +289,12 @@ func (l *Log) lastModified(s *segment) (int64, error) {
 
 // searchSegment finds the first record in the segment with an offset >= from and a timestamp >= timestamp.
 func (l *Log) searchSegment(s *segment, timestamp, from int64, codecs protocol.CodecUser) (TimestampOffset, error) {
-	o, err := l.acquireSegment(s, false)
+	v, err := l.openVerifier(s)
 	if err != nil {
 		return noTimestampOffset, err
 	}
-	defer o.file.release()
+	defer v.close()
+	o := v.open
 	t, slot, err := o.lookupTime(timestamp)
 	if err != nil {
 		return noTimestampOffset, err
@@ -279,18 +310,17 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64, codecs protocol.C
 			offset = max(offset, s.baseOffset+int64(t.Value))
 		}
 	}
-	scan := l.manager.pooledScanner()
-	defer l.manager.scanners.Put(scan)
-	if err := o.seekScannerToOffset(scan, offset, s.size.Load()); err != nil {
+	if err := v.seek(offset); err != nil {
 		return noTimestampOffset, err
 	}
+	// A damaged header may have too low a timestamp, so the batches that are passed are verified too.
 	for {
-		ok, err := scan.scan()
-		if !ok || err != nil {
+		ok, err := v.advance(offset)
+		if !ok {
 			return noTimestampOffset, err
 		}
-		h := scan.header
-		if h.maxTime < timestamp || h.lastOffset < from {
+		h := v.header
+		if h.maxTime < timestamp {
 			continue
 		}
 		if found, err := l.searchBatch(o, h, timestamp, from, codecs); found.Offset >= 0 || err != nil {

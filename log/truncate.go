@@ -92,17 +92,15 @@ func (l *Log) truncateLocked(offset int64) error {
 		return err
 	}
 	keep := segments.floor(offset) + 1
-	if offset, err = l.offsetBeforeDamage(segments[keep-1], offset); err != nil {
+	offset, size, err := l.findCut(segments[keep-1], offset)
+	if err != nil {
 		return err
 	}
-	t := &truncation{log: l, offset: offset, producers: producers, removed: segments[keep:], kept: segments[keep-1], committed: offset < l.HighWatermark()}
+	t := &truncation{log: l, offset: offset, size: size, producers: producers, removed: segments[keep:], kept: segments[keep-1], committed: offset < l.HighWatermark()}
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
 	// The segment that is truncated must be synced again, as a whole.
 	if err := l.invalidateSyncRecordsAbove(t.kept.baseOffset); err != nil {
-		return err
-	}
-	if t.size, err = l.positionOf(t.kept, offset, t.kept.size.Load(), -1); err != nil {
 		return err
 	}
 	// Update the state that readers see before changing any file. A reader that is already inside the removed part detects
@@ -119,33 +117,38 @@ func (l *Log) truncateLocked(offset int64) error {
 	return l.finishOrGoOfflineLocked("truncate", t.finish)
 }
 
-// offsetBeforeDamage returns the offset to truncate a segment to, which is normally the given one. But the search for it stops
-// early at a batch whose offsets damage has raised, and that batch overlaps the next. The log must then end where the batch before
-// it ends, so that the follower fetches all that is removed.
-func (l *Log) offsetBeforeDamage(s *segment, offset int64) (int64, error) {
-	damagedPos := int64(-1)
-	err := l.scanSegment(s, offset, func(scan *batchScanner) error {
-		found := scan.header
-		if more, _ := scan.scan(); more && scan.header.baseOffset <= found.lastOffset {
-			damagedPos = found.pos
-		}
-		return errStopScan
-	})
-	if damagedPos < 0 {
-		if isCorruptBatch(err) {
-			err = nil // a truncation to the base offset needs no batch; any other one finds the error again
-		}
-		return offset, err
+// findCut returns the offset and the size to truncate a segment to. The offset is normally the given one. If that lies in damage, the
+// log must end where the last intact batch ends, so that the follower fetches all that is removed.
+func (l *Log) findCut(s *segment, offset int64) (end, size int64, err error) {
+	if offset == s.baseOffset || s.size.Load() == 0 {
+		return offset, 0, nil
 	}
-	end := s.baseOffset
-	err = l.scanSegment(s, 0, func(scan *batchScanner) error {
-		if scan.header.pos >= damagedPos {
-			return errStopScan
+	v, err := l.openVerifier(s)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer v.close()
+	v.onlyFinds = true
+	if err := v.seek(offset - 1); err != nil {
+		return 0, 0, err
+	}
+	// The walk begins one offset early, because damage that ends at offset would become the log's end.
+	for from := offset - 1; ; from = offset {
+		found, err := v.advance(from)
+		if damage, ok := errors.AsType[*DamageError](err); ok {
+			size = v.size
+			if n := len(v.lost); n > 0 && v.lost[n-1].to == v.pos {
+				size = v.lost[n-1].from
+			}
+			return min(offset, damage.From), size, nil
 		}
-		end = max(end, scan.header.lastOffset+1)
-		return nil
-	})
-	return min(offset, end), err
+		switch {
+		case !found:
+			return offset, v.size, err
+		case v.header.lastOffset >= offset:
+			return offset, v.header.pos, nil
+		}
+	}
 }
 
 // truncation holds the state for the steps that remain after the log end offset has been lowered in memory.
@@ -351,6 +354,9 @@ func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegm
 		return err
 	}
 	later, laterAt, err := o.largestTimestampFrom(int64(e.Value), false)
+	if isCorruptBatch(err) {
+		later, err = max(later, l.manager.nowMs()), nil // the batches behind the damage may be that young
+	}
 	if err != nil {
 		return err
 	}

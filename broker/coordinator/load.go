@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -13,6 +14,12 @@ const LoadRetry = 5 * time.Second
 // epochRetry is the pause after a load that failed because a new leader epoch began. It is short because the retry is
 // likely to succeed: if this broker had lost the leadership, [Runtime.Resign] would end the load.
 const epochRetry = 100 * time.Millisecond
+
+// damageError is the error of a load that has reached damaged records. Its channel is closed when they may have been repaired.
+type damageError interface {
+	error
+	Changed() <-chan struct{}
+}
 
 // load loads the partition, and retries until it succeeds or the partition has resigned.
 func (p *Partition[M, W]) load() {
@@ -34,8 +41,13 @@ func (p *Partition[M, W]) load() {
 				r.opts.Logger.Error("cannot load the state of a coordinator, will try again", "topic", r.opts.Topic, "partition", p.id, "err", err)
 			}
 		}
+		var repaired <-chan struct{}
+		if damage, ok := errors.AsType[damageError](err); ok {
+			repaired = damage.Changed()
+		}
 		select {
 		case <-time.After(pause):
+		case <-repaired:
 		case <-p.ctx.Done():
 			return
 		}

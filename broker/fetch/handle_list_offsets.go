@@ -189,6 +189,9 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 		return err
 	}
 	found, err := l.OffsetForClient(asked.Timestamp, upTo, request.Codecs(r, l))
+	if errors.Is(err, log.ErrDamaged) {
+		return protocol.ErrNotLeaderOrFollower // every client retries this code, and the search succeeds after the repair
+	}
 	if err != nil {
 		return err
 	}

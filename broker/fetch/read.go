@@ -49,7 +49,10 @@ func (f *fetch) readAllPartitions() bool {
 		if err != nil && f.redirects {
 			leader, err = f.redirectToLeader(image, &f.partitions[i], res, err)
 		}
+		damage, isDamaged := errors.AsType[*log.DamageError](err)
 		switch {
+		case isDamaged && !f.replica && leader < 0:
+			f.awaitRepair(&f.partitions[i], res, damage)
 		case errors.Is(err, log.ErrRemoteUnavailable):
 			// The object store is unavailable. We delay this error like an empty response. Otherwise the consumer would ask again at
 			// once, while the object store needs time to recover.
@@ -89,6 +92,16 @@ func (f *fetch) readAllPartitions() bool {
 	}
 	// If memory is short, we send the records that we have, even if they are fewer than the client's minimum.
 	return enough || got >= f.minBytes || (f.lacksCopyMemory && got > 0)
+}
+
+// awaitRepair makes a consumer wait at damaged records. The partition gets no error, because clients pause after an error, and some
+// pass it to the application. It gets no offsets either, from which a client might conclude that the records are gone. The end of the
+// repair wakes the fetch, so the consumer loses no further time.
+func (f *fetch) awaitRepair(p *fetchPartition, res *fetchResult, damage *log.DamageError) {
+	res.region.Release()
+	res.out, res.from, res.to = emptyResponse(p), 0, 0
+	res.pending, res.isBlocked = damage.Changed(), true
+	f.setAbortedTransactions(&res.out, nil)
 }
 
 // emptyResponse returns a partition's response without records, offsets or an error.

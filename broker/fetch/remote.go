@@ -38,7 +38,7 @@ func (f *fetch) reserveRemoteBlock(res *fetchResult) bool {
 	return true
 }
 
-// waitForPending is called if a read has found no records, and a download or a confirmation is pending. Before the first wait, it extends
+// waitForPending is called if a read has found no records, and a download, a confirmation or a repair is pending. Before the first wait, it extends
 // the deadline so that the download or confirmation can finish, even if the client has asked for a shorter wait. Apache Kafka does the
 // same with remote.fetch.max.wait.ms.
 func (f *fetch) waitForPending() {
@@ -53,7 +53,7 @@ func (f *fetch) waitForPending() {
 	}
 }
 
-// hasPendingEnded reports whether a download or a confirmation has ended since the last read.
+// hasPendingEnded reports whether a download, a confirmation or a repair has ended since the last read.
 func (f *fetch) hasPendingEnded() bool {
 	for i := range f.results {
 		select {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log"
@@ -229,7 +230,12 @@ func CopyAndSwap(ctx context.Context, replicas *replication.Manager, logs *log.M
 		if err != nil {
 			return false, err
 		}
-		if buf, err = copyNextBatches(current, future, buf[:0]); err != nil {
+		buf, err = copyNextBatches(current, future, buf[:0])
+		if damage, ok := errors.AsType[*log.DamageError](err); ok {
+			// The move goes on after the repair. It also looks again from time to time, because the log may be deleted or replaced.
+			_ = pace.SleepUnlessWoken(ctx, time.Second, damage.Changed()) // the loop checks ctx
+			continue
+		} else if err != nil {
 			return false, err
 		}
 		if len(buf) > 0 {
@@ -276,7 +282,7 @@ func copyNextBatches(current, future *log.Log, buf []byte) ([]byte, error) {
 		}
 	}
 	size := min(copyChunk, current.Config().SegmentSize) // one append must fit into a segment
-	data, err := current.ReadLocal(future.LogEndOffset(), int(size), log.UpToLogEnd, true)
+	data, err := current.ReadVerified(future.LogEndOffset(), int(size), log.UpToLogEnd)
 	var outside *log.OffsetOutOfRangeError
 	if errors.As(err, &outside) && outside.Asked < outside.LogStart {
 		return copyNextBatches(current, future, buf) // the log start offset has moved up since it was read

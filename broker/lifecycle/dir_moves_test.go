@@ -78,7 +78,7 @@ func TestMoveKeepsNoRecordsThatAreTruncatedDuringAStep(t *testing.T) {
 	}
 	must(logs.SwapFuture(tp, func(*log.Log) {}))
 	var all []byte
-	must(nil, future.EachBatch(0, func(batch []byte) error { all = append(all, batch...); return nil }, nil))
+	must(nil, future.EachBatch(0, func(batch []byte) error { all = append(all, batch...); return nil }))
 	if lost, kept := bytes.Count(all, []byte("lost")), bytes.Count(all, []byte("kept")); lost != 0 || kept != 2 {
 		t.Errorf("the moved log has %d truncated records, and %d of the 2 that replaced them", lost, kept)
 	}

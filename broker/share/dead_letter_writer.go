@@ -74,7 +74,7 @@ func (w *deadLetterWriter) seek(offset int64) bool {
 	return true
 }
 
-// readNext adds the dead letters for one read of the log. A record that was deleted or damaged while it waited gets one without a copy.
+// readNext adds the dead letters for one read of the log. A record that was deleted or given up while it waited gets one without a copy.
 func (w *deadLetterWriter) readNext() error {
 	from := w.next
 	records, err := w.readLog()

@@ -318,6 +318,9 @@ func (f *shareFetch) acquire(w *sessionWatch, partitions []*watchedPartition) {
 		if _, isPending := errors.AsType[*log.PendingError](err); isPending {
 			continue // the partition stays active, and the end of the download wakes the request
 		}
+		if errors.Is(err, log.ErrDamaged) {
+			continue // the same, with the end of the repair
+		}
 		if errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
 			continue
 		}

@@ -159,6 +159,7 @@ type Topics struct {
 // LogTimers has the settings for background work on all logs, which a topic cannot override.
 type LogTimers struct {
 	RetentionCheckInterval             time.Duration `key:"log.retention.check.interval.ms"`
+	CheckBytesPerSecond                int64         `key:"barnabas.log.check.bytes.per.second"` // 0: off
 	FlushSchedulerInterval             time.Duration `key:"log.flush.scheduler.interval.ms"`
 	FlushOffsetCheckpointInterval      time.Duration `key:"log.flush.offset.checkpoint.interval.ms"`
 	FlushStartOffsetCheckpointInterval time.Duration `key:"log.flush.start.offset.checkpoint.interval.ms"`

@@ -140,14 +140,15 @@ type Node struct {
 	stopMetrics    func() // of a node that is only a controller
 }
 
-// applyDynamicLogSettings passes the dynamic settings for producer id expiration, flushes and compaction on to package log. It is called at startup
-// and after each configuration change.
+// applyDynamicLogSettings passes the dynamic settings for producer id expiration, flushes, the background check and compaction on to package
+// log. It is called at startup and after each configuration change.
 func (n *Node) applyDynamicLogSettings(c *config.Config) {
 	n.producerState.ExpirationMs.Store(c.Broker().Log.ProducerIDExpiration.Milliseconds())
 	if n.logs == nil {
 		return
 	}
 	n.logs.SetFlushThreads(c.Broker().RecoveryThreadsPerDir())
+	n.logs.SetCheckRate(c.Broker().Log.CheckBytesPerSecond)
 	if n.logs.Cleaner() == nil {
 		return
 	}

@@ -155,6 +155,7 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 	})
 	if err == nil {
 		n.logs.SetFlushThreads(b.RecoveryThreadsPerDir())
+		n.logs.SetCheckRate(b.Log.CheckBytesPerSecond)
 	}
 	return err
 }

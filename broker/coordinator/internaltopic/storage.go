@@ -61,8 +61,8 @@ func (s Storage) MaxBatchBytes(partition int32) int {
 	return 0
 }
 
-// Load passes all batches of a partition to fn, in order, up to the log end. Damaged batches are
-// logged and left out: one of them must not keep the whole partition from being served.
+// Load passes all batches of a partition to fn, in order, up to the log end. It fails at a damaged batch, until that is repaired or
+// given up: a coordinator without that batch would report old offsets, or decide a transaction a second time.
 func (s Storage) Load(ctx context.Context, partition int32, fn func(batch []byte) error) error {
 	p := s.Replicas.Get(s.Topic, partition)
 	if p == nil {
@@ -77,9 +77,6 @@ func (s Storage) Load(ctx context.Context, partition int32, fn func(batch []byte
 			return err
 		}
 		return fn(batch)
-	}, func(from, to int64, err error) {
-		s.Logger.Error("records of an internal topic are damaged, and the state in them is lost", "topic", s.Topic, "partition", partition,
-			"offset", from, "nextOffset", to, "err", err)
 	})
 }
 

@@ -269,7 +269,7 @@ func contentOf(b *brokertest.Broker) string {
 	l.EachBatch(0, func(batch []byte) error {
 		content = append(content, batch...)
 		return nil
-	}, func(int64, int64, error) {})
+	})
 	return string(content)
 }
 

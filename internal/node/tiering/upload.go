@@ -322,7 +322,7 @@ func (w *segmentWriter) isFull() bool { return w.segment.Size > maxObjectSize-bl
 // read returns the next batches of a log, up to a block. They are valid until the next call.
 func (w *segmentWriter) read(l *log.Log, upTo log.UpTo) ([]byte, error) {
 	w.slice.Yield()
-	data, err := l.ReadLocal(w.segment.EndOffset, blockSize, upTo, true)
+	data, err := l.ReadVerified(w.segment.EndOffset, blockSize, upTo)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -209,6 +210,8 @@ func (s *Store) readNewRecords(ctx context.Context) error {
 		batches, known, err := s.log.Read(ctx, s.next)
 		if errors.Is(err, protocol.ErrCorruptMessage) {
 			return s.noteDamage(err)
+		} else if errors.Is(err, log.ErrDamaged) {
+			return errDamaged // without a pause: the read costs nothing, and succeeds as soon as the repair is done
 		} else if err != nil {
 			return err
 		}

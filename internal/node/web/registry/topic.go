@@ -188,12 +188,12 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 		return nil, 0, err
 	}
 	if local != nil {
-		found, err := local.ReadLocal(max(from, local.LocalStartOffset()), readBytes, log.UpToHighWatermark, true)
+		found, err := local.ReadVerified(max(from, local.LocalStartOffset()), readBytes, log.UpToHighWatermark)
 		if err != nil {
 			return nil, 0, err
 		}
 		defer found.Region.Release()
-		if batches, err = found.Region.AppendOpened(nil); len(batches) > 0 && errors.Is(err, protocol.ErrCorruptMessage) {
+		if batches, err = found.Region.AppendOpened(nil); len(batches) > 0 {
 			err = nil // the next read meets the damage
 		}
 		return batches, found.HighWatermark, err
@@ -225,7 +225,7 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 	if result.ErrorCode == 0 && result.PreferredReadReplica >= 0 { // the leader serves the next fetch
 		return t.Read(ctx, from)
 	}
-	if result.ErrorCode == 0 && result.HighWatermark < 0 { // the leader cannot prove where the partition ends
+	if result.ErrorCode == 0 && result.HighWatermark < 0 { // the leader cannot prove where the partition ends, or waits for a repair
 		return nil, 0, protocol.ErrLeaderNotAvailable
 	}
 	return result.RecordBatches, result.HighWatermark, errorForCode(result.ErrorCode)
