@@ -81,7 +81,7 @@ func TestLogLineIsApachesWithNamesEscaped(t *testing.T) {
 		{"CN=o'brien, OU=x\nPrincipal",
 			"10.0.0.1", Read, "t", `Principal = User:CN=o'brien, OU=x\nPrincipal is Denied operation = READ from host ` +
 				`= 10.0.0.1 on resource = Topic:LITERAL:t for request = Produce with resourceRefCount = 1 based on rule DefaultDeny`,
-			`barnabas acl create --allow-principal $'User:CN=o\'brien, OU=x\x0aPrincipal' --operation Read --topic t`},
+			""},
 	} {
 		q := Action{Principal: auth.Principal{Type: "User", Name: tt.who}, Host: netip.MustParseAddr(tt.host), Operation: tt.op,
 			Resource: Topic(tt.topic), API: "Produce", RefCount: 1}
@@ -89,7 +89,7 @@ func TestLogLineIsApachesWithNamesEscaped(t *testing.T) {
 		if got := string(q.AppendLog(nil, d)); got != tt.want {
 			t.Errorf("got  %s\nwant %s", got, tt.want)
 		}
-		if got := q.GrantCommand(d); got != tt.grant {
+		if got, _ := q.GrantCommand(d); got != tt.grant {
 			t.Errorf("got  %s\nwant %s", got, tt.grant)
 		}
 	}

@@ -14,6 +14,7 @@ type Explanation struct {
 	Decision Decision
 	ACLs     []Considered // every ACL that covers the resource, in the order of Binding.Compare
 	Grant    string       // for a denied action, the command that would allow it
+	Advice   string       // for a denied action without such a command, why there is none
 }
 
 // Considered is one ACL that covers the resource.
@@ -30,7 +31,7 @@ type Considered struct {
 func (a *StandardAuthorizer) Explain(q Action) Explanation {
 	s := a.Snapshot()
 	x := Explanation{Action: q, Decision: a.decide(s, q.Principal, q.Host, q.Operation, q.Resource)}
-	x.Grant = q.GrantCommand(x.Decision)
+	x.Grant, x.Advice = q.GrantCommand(x.Decision)
 	for _, b := range s.Covering(q.Resource) {
 		c := Considered{Binding: b}
 		c.Why = a.mismatchReason(s, b, &q)
@@ -101,6 +102,9 @@ func (x Explanation) String() string {
 	}
 	if x.Grant != "" {
 		fmt.Fprintf(&s, "To allow it: %s\n", x.Grant)
+	}
+	if x.Advice != "" {
+		fmt.Fprintf(&s, "Note: %s.\n", x.Advice)
 	}
 	return s.String()
 }

@@ -2,8 +2,6 @@ package acl
 
 import (
 	"net/netip"
-	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,15 +11,14 @@ import (
 )
 
 // Clients choose the names of topics and users. In the authorizer's log line, in its explanation
-// and in the command that would grant the access, a name is printable text on one line, and a
-// shell reads it as one word.
-func TestNamesArePrintableAndQuoted(t *testing.T) {
+// and in the command that would grant the access, a name is printable text on one line.
+func TestNamesArePrintable(t *testing.T) {
 	for _, name := range []string{"a b", "it's", `a "quoted" word`, "$HOME", "a;b", "*", `back\slash`, "-x", "two\nlines", "tab\tbell\a", "\u2028", "\xff"} {
 		a := NewStandardAuthorizer(Options{})
 		q := Action{Principal: auth.Principal{Type: "User", Name: name}, Host: netip.MustParseAddr("10.0.0.1"),
 			Operation: Read, Resource: Topic(name), API: "Fetch", RefCount: 1}
 		d := a.Authorize(q.Principal, q.Host, q.Operation, q.Resource)
-		grant := q.GrantCommand(d)
+		grant, advice := q.GrantCommand(d)
 		for what, text := range map[string]string{"log line": string(q.AppendLog(nil, d)), "command": grant,
 			"explanation": strings.ReplaceAll(a.Explain(q).String(), "\n", "")} {
 			if i := strings.IndexFunc(text, func(c rune) bool { return !strconv.IsPrint(c) }); i >= 0 || !utf8.ValidString(text) {
@@ -31,12 +28,20 @@ func TestNamesArePrintableAndQuoted(t *testing.T) {
 		if lines := strings.Count(a.Explain(q).String(), "\n"); lines > 3 {
 			t.Errorf("the explanation of %q has %d lines", name, lines)
 		}
-		out, err := exec.Command("bash", "-c", `barnabas() { printf '%s\0' "$@"; }; `+grant).Output()
-		if err != nil {
-			t.Errorf("%s: %v", grant, err)
+		if (grant == "") == (advice == "") {
+			t.Errorf("%q has the command %q and the advice %q", name, grant, advice)
 		}
-		if words := strings.Split(string(out), "\x00"); !slices.Contains(words, name) || !slices.Contains(words, "User:"+name) {
-			t.Errorf("%q is read as %q", grant, words)
+	}
+}
+
+func TestExplanationSuggestsNoWiderGrant(t *testing.T) {
+	a := NewStandardAuthorizer(Options{})
+	denials := []Binding{{GroupResource, "closed", Literal, "User:*", "*", All, Deny}, {GroupResource, "hr-", Prefixed, "User:app", "*", All, Deny}}
+	a.Swap(a.Snapshot().Apply(denials, nil))
+	for _, c := range [][2]string{{"app", "*"}, {"app", "* "}, {"app", "*\x00"}, {"app", "billing "}, {"*", "g"}, {"bob ", "g"}, {"ANONYMOUS", "g"},
+		{"app", "closed"}, {"app", "hr-1"}} {
+		if x := a.Explain(Action{Principal: auth.User(c[0]), Operation: Read, Resource: Group(c[1])}); x.Grant != "" || x.Advice == "" {
+			t.Errorf("%q: %s", c, x)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -91,11 +92,11 @@ func Advice(differences []Difference) string {
 			values = append(values, d.Key+"="+d.Usual.Text)
 		}
 		if d.Value.Source == perBroker && k != nil {
-			return fmt.Sprintf("`barnabas config delete broker %d %s` removes the value that is set for this broker alone", d.Broker, d.Key)
+			return suggest.Command("barnabas config delete broker %d %s", d.Broker, d.Key).String() + " removes the value that is set for this broker alone"
 		}
 	}
 	if len(values) > 0 {
-		advice += "; or, without a restart: `barnabas config set cluster " + strings.Join(values, " ") + "`"
+		advice += "; or, without a restart: " + suggest.Command("barnabas config set cluster %s", values).String()
 	}
 	return advice
 }

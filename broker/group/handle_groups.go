@@ -22,6 +22,35 @@ func ContextOf(r *network.Request) RequestContext {
 
 // Lookup returns a function that finds topics for a group's request, authorized for op.
 func (h *Handlers) Lookup(r *network.Request, op acl.Operation) TopicLookup {
+	return h.lookupIf(r, func(t Topic) bool { return h.Authorize(r, op, acl.Topic(t.Name)) })
+}
+
+// offsetFetchLookup is the lookup of OffsetFetch. If a request asks for all offsets of a group, the response leaves out the topics that
+// the client may not describe. That is not reported as a denial, because the report would suggest a grant for a topic that the client
+// has never asked for.
+func (h *Handlers) offsetFetchLookup(r *network.Request, req *kmsg.OffsetFetchRequest) TopicLookup {
+	groups := req.Groups
+	if req.Version < 8 {
+		groups = []kmsg.OffsetFetchRequestGroup{singleGroupOf(req)}
+	}
+	if !slices.ContainsFunc(groups, func(g kmsg.OffsetFetchRequestGroup) bool { return g.Topics == nil }) {
+		return h.Lookup(r, acl.Describe)
+	}
+	named := map[Topic]bool{} // a request has either names or ids
+	for _, g := range groups {
+		for _, t := range g.Topics {
+			named[Topic{Name: t.Topic, ID: t.TopicID}] = true
+		}
+	}
+	return h.lookupIf(r, func(t Topic) bool {
+		if named[Topic{Name: t.Name}] || named[Topic{ID: t.ID}] {
+			return h.Authorize(r, acl.Describe, acl.Topic(t.Name))
+		}
+		return h.Decide(r, acl.Describe, acl.Topic(t.Name)).Allowed
+	})
+}
+
+func (h *Handlers) lookupIf(r *network.Request, isAllowed func(Topic) bool) TopicLookup {
 	image := h.Image()
 	return func(name string, id protocol.UUID) Topic {
 		t := Topic{Name: name, ID: id}
@@ -38,7 +67,7 @@ func (h *Handlers) Lookup(r *network.Request, op acl.Operation) TopicLookup {
 			t.Name, t.ID, t.Partitions = topic.Name, topic.ID, int32(len(topic.Partitions))
 		}
 		switch {
-		case !h.Authorize(r, op, acl.Topic(t.Name)):
+		case !isAllowed(t):
 			t.Err = protocol.ErrTopicAuthorizationFailed
 		case topic == nil:
 			t.Err = protocol.ErrUnknownTopicOrPartition
@@ -226,7 +255,7 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	awaitChecks := h.beginStampChecks(r, req)
 	proof := h.confirmCoordinator(r, req)
 	unchecked := awaitChecks()
-	h.groups.OffsetFetch(rc, req, unchecked.after(proof.filter), h.Lookup(r, acl.Describe),
+	h.groups.OffsetFetch(rc, req, unchecked.after(proof.filter), h.offsetFetchLookup(r, req),
 		func(resp *kmsg.OffsetFetchResponse) {
 			if proof.isMissing {
 				r.HangUp(replication.ErrUnproven)

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -47,12 +46,10 @@ func (d *Denial) Grants() []Grant {
 		return []Grant{{Text: reason}}
 	}
 	if d.Decision.Reason == acl.MatchingACL {
-		return []Grant{{Text: "delete the ACL that denies it", Command: d.Decision.Binding.DeleteCommand()}}
+		return []Grant{{Text: "delete the ACL that denies it", Command: d.Decision.Binding.DeleteCommand().Text()}}
 	}
 	grant := func(op acl.Operation, text string) Grant {
-		a := d.Action
-		a.Operation = op
-		return Grant{Text: text, Command: a.GrantCommand(acl.Decision{}), Operation: op}
+		return Grant{Text: text, Command: d.allow(acl.Literal, d.Resource.Name, op).CreateCommand().Text(), Operation: op}
 	}
 	read, write := grant(acl.Read, "allow a consumer to Read and Describe"), grant(acl.Write, "allow a producer to Write and Describe")
 	switch {
@@ -73,25 +70,15 @@ func (d *Denial) Grants() []Grant {
 
 // whyNoCommand returns the advice for a denial for which no command can safely be suggested. It returns "" if a command can be.
 func (d *Denial) whyNoCommand() string {
-	// A name is plain if it can safely appear in a command. It must not begin or end with a space, because the command line would trim the
-	// space and create an ACL for another name. It must not contain a backtick, because the advice quotes the command in backticks.
-	isPlain := func(name string) bool {
-		return name != "" && name != acl.Wildcard && name == strings.TrimSpace(name) && !strings.Contains(name, "`")
-	}
-	b := d.Decision.Binding
-	deniesOthers := b != nil && (b.Principal != d.Principal.String() || b.PatternType != acl.Literal || b.ResourceName != d.Resource.Name)
+	command, advice := d.GrantCommand(d.Decision)
 	isInternal := d.Resource.Type == acl.TopicResource && (metadata.IsInternal(d.Resource.Name) || d.Resource.Name == metadata.SchemasTopic)
 	switch {
-	case d.Principal.WithoutGroups() == auth.Anonymous:
-		return "give the client a login: an ACL for the anonymous user would apply to all clients without one"
-	case d.IsProducerIDRequest():
-		return "allow the producer to Write to its topic, which this request does not name"
+	case advice != "":
+		return advice
 	case d.Resource.Type == acl.ClusterResource, d.Decision.Reason == acl.ProtectedTopic, isInternal:
 		return "this permission concerns the whole cluster; grant it only to an administrator"
-	case !isPlain(d.Resource.Name), !isPlain(d.Principal.Name), len(d.GrantCommand(d.Decision)) > maxGrantBytes:
-		return "no command is suggested for such a name; in an ACL, * matches every name"
-	case deniesOthers:
-		return "an ACL denies it that also applies to other principals or resources; narrow that ACL"
+	case len(command) > maxGrantBytes:
+		return "no command is suggested for such long names"
 	}
 	return ""
 }

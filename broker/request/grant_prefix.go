@@ -178,7 +178,7 @@ func (d *Denial) adviseOnSingleStreamsTopic(clientID string, acls *acl.StandardA
 		return ""
 	}
 	b := d.allow(acl.Literal, name, streamsOperations[0])
-	return "allow Kafka Streams to manage this internal topic with `" + b.CreateCommand(streamsOperations[1:]...) + "`"
+	return "allow Kafka Streams to manage this internal topic with " + b.CreateCommand(streamsOperations[1:]...).String()
 }
 
 // grantedGroup returns a consumer group that the principal may read, and with which the name of the denied topic begins. For example, it
@@ -268,7 +268,7 @@ func (d *Denial) describePrefix(action, noun, prefix string, count int, operatio
 	if count > 0 {
 		today = fmt.Sprintf("only %ss that this principal writes already (%d)", noun, count)
 	}
-	return fmt.Sprintf("%s with `%s`; today this prefix covers %s, and it will cover all future names that begin with %q",
+	return fmt.Sprintf("%s with %s; today this prefix covers %s, and it will cover all future names that begin with %q",
 		action, b.CreateCommand(operations[1:]...), today, prefix)
 }
 

@@ -28,6 +28,8 @@ func TestGrantIsForTheWorkOfOnePrincipalOnOneResource(t *testing.T) {
 		{alice, "DescribeAcls", acl.Cluster(), "", ""},
 		{alice, "Metadata", acl.Topic("__consumer_offsets"), "", ""},
 		{alice, "FindCoordinator", acl.Group(""), "", ""},
+		{alice, "Metadata", acl.Topic("*\x00"), "", ""},
+		{alice, "FindCoordinator", acl.Group("a';echo marker;'"), "", ""},
 		{alice, "FindCoordinator", acl.Group("g` and `reboot"), "", ""},
 		{alice, "FindCoordinator", acl.Group(strings.Repeat("g", 1000)), "", ""},
 	} {

@@ -124,7 +124,10 @@ func parseResource(text string) (acl.Resource, error) {
 		t = acl.DelegationTokenResource
 	}
 	for _, pattern := range []string{"LITERAL:", "literal:", "Literal:"} { // as in the broker's log
-		name = strings.TrimPrefix(name, pattern)
+		if rest, found := strings.CutPrefix(name, pattern); found {
+			name = rest
+			break // the name itself may begin with such a word
+		}
 	}
 	switch {
 	case t == acl.ClusterResource:
@@ -244,6 +247,9 @@ type consideredACL struct {
 }
 
 func (e *env) showExplanation(x acl.Explanation, notes []string) error {
+	if x.Advice != "" {
+		notes = append([]string{strings.ToUpper(x.Advice[:1]) + x.Advice[1:] + "."}, notes...)
+	}
 	out := explanation{Principal: x.Action.Principal.String(), Operation: x.Action.Operation.Name(), Resource: x.Action.Resource.String(),
 		Allowed: !x.Decision.Denied(), Rule: x.Decision.Rule(), Why: x.Decision.Why(), Considered: []consideredACL{}, Grant: x.Grant, Notes: notes}
 	if x.Action.Host.IsValid() {
@@ -274,7 +280,7 @@ func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 			fmt.Fprintln(w, mark+session.EscapeControls(ops.FormatACL(c.Binding))+session.EscapeControls(why))
 		}
 		if out.Grant != "" {
-			fmt.Fprintln(w, "To allow it: "+session.EscapeControls(out.Grant))
+			fmt.Fprintln(w, "To allow it: "+out.Grant)
 		}
 		for _, n := range out.Notes {
 			fmt.Fprintln(w, "Note: "+n)

@@ -95,7 +95,11 @@ type lintFinding struct {
 func (e *env) showFindings(found []acl.Finding) error {
 	list := []lintFinding{}
 	for _, f := range found {
-		out := lintFinding{Kind: f.Kind, ACL: newACLRow(f.Binding), Text: f.Text, Delete: f.Binding.DeleteCommand()}
+		deletion := f.Binding.DeleteCommand()
+		out := lintFinding{Kind: f.Kind, ACL: newACLRow(f.Binding), Text: f.Text, Delete: deletion.Text()}
+		if out.Delete == "" {
+			out.Text += "; " + deletion.Reason()
+		}
 		if f.Other != nil {
 			other := newACLRow(f.Other)
 			out.Other = &other

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -134,7 +135,7 @@ func (o *applyFlags) planAndExecute(e *env, c *apply.Cluster, d *apply.Declarati
 	case !o.execute:
 		flags := "--execute"
 		if names := plan.Unconfirmed(confirmed); len(names) > 0 {
-			flags += " --confirm " + strings.Join(names, ",")
+			flags = suggest.Unlogged("--execute --confirm %s", strings.Join(names, ",")).Bare()
 		}
 		e.printUnlessJSON("Nothing was changed. To make the changes, add " + flags)
 		return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -123,8 +124,8 @@ func (o *hangingTxnOptions) write(w io.Writer, rows []hangingTxnRow) error {
 	}
 	next := "add --execute to end them"
 	if first := rows[0]; first.Outcome == "" {
-		next = fmt.Sprintf("`barnabas consume -p %d --offset %d --max 10 -- %s` shows the first records; add --commit or --abort to end a transaction",
-			first.Partition, first.StartOffset, first.Topic)
+		next = fmt.Sprintf("%s shows the first records; add --commit or --abort to end a transaction",
+			suggest.Command("barnabas consume %s -p %d --offset %d --max 10", first.Topic, first.Partition, first.StartOffset))
 	}
 	_, err := fmt.Fprintf(w, "\nNothing was changed: %s.\n", session.EscapeControls(next))
 	return err

@@ -11,15 +11,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -391,18 +390,6 @@ type planSteps struct {
 	Use     []string `json:"use"`     // commands to run last, on this machine
 }
 
-var plainWord = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^[A-Za-z0-9_./:@,=+][A-Za-z0-9_./:@,=+-]*$`)
-})
-
-// shellQuote quotes s if it contains characters that are special to a shell.
-func shellQuote(s string) string {
-	if plainWord().MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
 // installSteps returns the commands that install and start nodes on their machines.
 func (w *planWriter) installSteps(nodes []plannedNode) (s planSteps) {
 	asBroker := "sudo -u barnabas "
@@ -425,7 +412,7 @@ func (w *planWriter) installSteps(nodes []plannedNode) (s planSteps) {
 		if strings.Contains(host, ":") {
 			host = "[" + host + "]"
 		}
-		s.Copy = append(s.Copy, "scp -r "+shellQuote(filepath.Join(w.shown, n.Host))+" "+shellQuote(host+":barnabas-files"))
+		s.Copy = append(s.Copy, suggest.Unlogged("scp -r %s %s:barnabas-files", filepath.Join(w.shown, n.Host), host).OrComment())
 	}
 	return s
 }
@@ -440,12 +427,12 @@ func (w *planWriter) nextSteps() (s planSteps) {
 	} else {
 		for _, n := range nodes {
 			dir := filepath.Join(w.shown, n.Host)
-			s.Use = append(s.Use, "barnabas start "+shellQuote(filepath.Join(dir, nodeFile))+" >> "+shellQuote(dir+".log")+" 2>&1 &")
+			s.Use = append(s.Use, suggest.Unlogged("barnabas start %s >> %s.log 2>&1 &", filepath.Join(dir, nodeFile), dir).OrComment())
 		}
 	}
-	s.Use = append(s.Use, "export BARNABAS_BOOTSTRAP="+shellQuote(addressesOf(w.nodes)))
+	s.Use = append(s.Use, suggest.Unlogged("export BARNABAS_BOOTSTRAP=%s", addressesOf(w.nodes)).OrComment())
 	if w.secure {
-		s.Use = append(s.Use, "export BARNABAS_COMMAND_CONFIG="+shellQuote(filepath.Join(w.shown, adminFile)))
+		s.Use = append(s.Use, suggest.Unlogged("export BARNABAS_COMMAND_CONFIG=%s", filepath.Join(w.shown, adminFile)).OrComment())
 	}
 	s.Use = append(s.Use, fmt.Sprintf("barnabas cluster status --brokers %d --wait 5m", w.size))
 	switch {

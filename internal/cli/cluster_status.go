@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // brokerStatus is a broker in the output of cluster status.
@@ -115,8 +115,8 @@ func summarizeCluster(s *ops.State, own ...incident.Incident) clusterStatus {
 	}
 	if s.ReassignmentRate > 0 {
 		out.Notices = append(out.Notices,
-			fmt.Sprintf("In reassignments each broker copies at most %s per second. `barnabas config delete cluster %s` removes the limit",
-				formatSize(s.ReassignmentRate), ops.ReassignmentRateKey))
+			fmt.Sprintf("In reassignments each broker copies at most %s per second. %s removes the limit",
+				formatSize(s.ReassignmentRate), suggest.Command("barnabas config delete cluster %s", ops.ReassignmentRateKey)))
 	}
 	out.clusterNotices, out.applications = slices.Clone(out.Notices), applications
 	for _, a := range applications {

@@ -28,7 +28,7 @@ func writeDifferences(w io.Writer, r mirrorapi.Report) {
 			text += fmt.Sprintf(" (and likewise in %s)", ops.FormatCount(count-1, "other partition"))
 		}
 		if isUnaccepted(d) {
-			printLine(w, "needs --accept %s: %s", shellQuote(d.Name()), text)
+			printLine(w, "needs %s: %s", d.AcceptFlag(), text)
 		} else {
 			printLine(w, "warning: %s", text)
 		}

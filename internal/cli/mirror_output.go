@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -87,8 +88,8 @@ func mirrorActivity(r mirrorapi.Report) string {
 	if idle == 0 {
 		return "the mirror " + r.Name + " is copying"
 	}
-	return fmt.Sprintf("the mirror does not copy %d of %s: see `barnabas mirror undo %s`",
-		idle, ops.FormatCount(len(r.TopicStates), "topic"), r.Name)
+	return fmt.Sprintf("the mirror does not copy %d of %s: see %s",
+		idle, ops.FormatCount(len(r.TopicStates), "topic"), suggest.Command("barnabas mirror undo %s", r.Name))
 }
 
 // writeLeftOut names the topics that stay at the source, and warns of those that a copied group seems to need.
@@ -219,16 +220,16 @@ func writeMirrorHead(w io.Writer, r mirrorapi.Report) {
 		printLine(w, "the offsets of groups do not wait for %s", strings.Join(r.Ignored, " "))
 	}
 	if failedOver := slices.DeleteFunc(r.In(metadata.MirrorWritable), lacksLoss); len(failedOver) > 0 {
-		printLine(w, "failed over at %s: %s; `barnabas mirror failover %s` shows each partition",
-			formatTimestamp(failedOver[0].SwitchedMs), describeLoss(failedOver), r.Name)
+		printLine(w, "failed over at %s: %s; %s shows each partition",
+			formatTimestamp(failedOver[0].SwitchedMs), describeLoss(failedOver), suggest.Command("barnabas mirror failover %s", r.Name))
 	}
 	writeSkipped(w, r)
 	for _, deleted := range r.Deleted {
 		printLine(w, "%s was deleted here, and is not copied", deleted.Name)
 	}
 	if len(r.Uncopied) > 0 {
-		printLine(w, "a failover would lack %s: run `barnabas mirror create %s --replace` with the mirror's topics, or with --exclude",
-			abbreviateNames(r.Uncopied), r.Name)
+		printLine(w, "a failover would lack %s: run %s with the mirror's topics, or with --exclude",
+			abbreviateNames(r.Uncopied), suggest.Command("barnabas mirror create %s --replace", r.Name))
 	}
 	writeLeftOut(w, r)
 }
@@ -283,7 +284,7 @@ func writeFences(w io.Writer, r mirrorapi.Report) {
 }
 
 func fenceRemedy(f metadata.FenceEntry, switchedMs int64) string {
-	flag := "--restore-writes " + shellQuote(f.Principal) + " gives it back"
+	flag := suggest.Command("--restore-writes %s", f.Principal).Bare() + " gives it back"
 	switch {
 	case f.IsDeny && f.Operation == acl.All:
 		return "that is a DENY of all operations, which only `barnabas acl delete` removes"

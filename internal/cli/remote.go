@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -196,7 +197,7 @@ func explainTakeOver(before adminapi.RemoteStoreStatus) string {
 		after := time.UnixMilli(before.OtherCheckpointMs).Add(time.Second).UTC().Format(time.RFC3339)
 		text += "\nThe store has a NEWER checkpoint. This cluster does not get the topics that it does not know, nor the\n" +
 			"records after the ends of its logs, and uses their offsets again. To get those instead of this cluster,\n" +
-			"run `barnabas cluster restore --before " + after + "` on empty disks."
+			"run " + suggest.Command("barnabas cluster restore --before %s", after).String() + " on empty disks."
 	}
 	return text
 }

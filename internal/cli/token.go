@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -254,8 +255,8 @@ func (e *env) warnOfRemainingTokens(user string) {
 			return nil
 		}
 		for _, t := range tokens {
-			warnings = append(warnings, fmt.Sprintf("delegation token %s of %s stays valid until %s: `barnabas token expire %[1]s` removes it",
-				t.ID, t.Owner, formatTimestamp(t.ExpiryMs)))
+			warnings = append(warnings, fmt.Sprintf("delegation token %s of %s stays valid until %s: %s removes it",
+				t.ID, t.Owner, formatTimestamp(t.ExpiryMs), suggest.Command("barnabas token expire %s", t.ID)))
 		}
 		return err
 	})

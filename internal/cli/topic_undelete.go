@@ -11,18 +11,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/backup"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 type undeleteFlags struct {
@@ -499,12 +499,13 @@ func (u *recordsUndeletion) obstacle() error {
 	if len(u.Settings) == 0 {
 		return nil
 	}
-	alter := "barnabas topic alter " + u.Topic
+	var settings suggest.Options
 	for _, key := range slices.Sorted(maps.Keys(u.Settings)) {
-		alter += " -c " + key + "=" + u.Settings[key]
+		settings = append(settings, "-c", key+"="+u.Settings[key])
 	}
 	return &session.Failure{What: "cannot undelete records of topic " + u.Topic, Why: "its retention would drop them again",
-		Advice: "Choose a later --since, or raise the retention first, for example with `" + alter + "`."}
+		Advice: "Choose a later --since, or raise the retention first, for example with " +
+			suggest.Command("barnabas topic alter %s %s", u.Topic, settings).String() + "."}
 }
 
 func (u *recordsUndeletion) writeTo(w io.Writer) error {

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/aclflags"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func userCommand() *command {
@@ -299,7 +299,7 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 		lines = append(append(lines, ""), login.Hints()...)
 	}
 	if isNew && len(acls) == 0 {
-		lines = append(lines, "To allow a topic: barnabas acl create --allow-principal "+acl.ShellQuote("User:"+user)+" --producer --topic TOPIC")
+		lines = append(lines, "To allow a topic: "+suggest.Command("barnabas acl create --allow-principal User:%s --producer --topic TOPIC", user).OrComment())
 	}
 	return e.reportDone(result, lines...)
 }

@@ -15,19 +15,19 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/twmb/franz-go/pkg/sasl"
-
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/base/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/zkstore"
+	"github.com/twmb/franz-go/pkg/sasl"
 )
 
 // zooKeeperOptions say how this broker connects to the ensemble that zookeeper.connect names.
@@ -124,9 +124,10 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	}
 	var empty *zkstore.EmptyDiskError
 	if errors.As(err, &empty) {
+		identity := suggest.Join("&&", suggest.Command("echo broker.id=%d", options.NodeID), suggest.Command("echo cluster.id=%s", empty.ClusterID))
 		return fmt.Errorf("%w. Mount the old disk, or start the other brokers first; if none of them is in the ISR, elect one by "+
-			"`barnabas cluster elect TOPIC --unclean --execute`. To give the records up instead: (echo broker.id=%d; echo cluster.id=%s) | tee %s",
-			err, options.NodeID, empty.ClusterID, strings.Join(missing, " "))
+			"`barnabas cluster elect TOPIC --unclean --execute`. To give the records up instead: %s",
+			err, suggest.Join("|", identity.Subshell(), suggest.Command("tee %s", missing)).Bare())
 	}
 	if open, ok := errors.AsType[*zkstore.OpenZnodesError](err); ok {
 		return checkZnodeProfile(c, open)

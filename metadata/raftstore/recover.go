@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore/internal/storage"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/hashicorp/raft"
 )
 
 // ErrNotMember is the error of [OpenStopped] for a node that has not joined its cluster, or has left it.
@@ -235,5 +235,5 @@ func UndoDiscard(dir string) error {
 
 // undoCommand returns the command that calls UndoDiscard for the store in dir.
 func undoCommand(dir string) string {
-	return "`barnabas cluster recover " + filepath.Dir(dir) + " --undo-rejoin --execute`"
+	return suggest.Command("barnabas cluster recover %s --undo-rejoin --execute", filepath.ToSlash(filepath.Dir(dir))).String()
 }

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/hashicorp/raft"
 )
 
 // A controller that was removed from the quorum can start again, for example when its machine reboots. It must not get a vote by
@@ -51,7 +51,7 @@ func (s *Store) drainIfRemoved(ctx context.Context, node int32, r joinRequest) e
 		return results[0].Err
 	}
 	s.opts.Logger.Warn("a node that was removed has started again. It is drained and has no vote", "node", node,
-		"do", "stop it and run `barnabas cluster remove "+value+" --execute` again, or use it with `"+metadata.UndrainCommand+"`")
+		"do", "stop it and run "+suggest.Command("barnabas cluster remove %s --execute", value).String()+" again, or use it with `"+metadata.UndrainCommand+"`")
 	return nil
 }
 

@@ -9,10 +9,10 @@ import (
 	"runtime"
 	"syscall"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/barnabas-broker/barnabas/internal/base/stall"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore/internal/storage"
+	"github.com/hashicorp/raft"
 )
 
 // Raft logs most errors of its storage and goes on, and it panics when it cannot write the term or read a committed entry. The
@@ -31,12 +31,13 @@ func (s *Store) withRepair(err error) error {
 	if !IsDamage(err) {
 		return err
 	}
-	command := "barnabas cluster recover " + filepath.Dir(s.opts.Dir)
+	dir := filepath.ToSlash(filepath.Dir(s.opts.Dir))
 	if !s.knowsOtherVoters() {
-		return fmt.Errorf("%w. Restore the node from a disk snapshot, or run `%s` to see how much of the metadata can be kept", err, command)
+		return fmt.Errorf("%w. Restore the node from a disk snapshot, or run %s to see how much of the metadata can be kept",
+			err, suggest.Command("barnabas cluster recover %s", dir))
 	}
-	return fmt.Errorf("%w. If a majority of the controllers is healthy, run `%s --rejoin --execute` and start this node again: "+
-		"it keeps its partitions, and gets the metadata from them", err, command)
+	return fmt.Errorf("%w. If a majority of the controllers is healthy, run %s and start this node again: "+
+		"it keeps its partitions, and gets the metadata from them", err, suggest.Command("barnabas cluster recover %s --rejoin --execute", dir))
 }
 
 // failWrite reports a failed write.

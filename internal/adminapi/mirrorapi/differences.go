@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -87,6 +89,15 @@ func (d Difference) Name() string {
 		return fmt.Sprint("broker:", d.Broker)
 	}
 	return d.Topic
+}
+
+// AcceptFlag returns the flag that accepts this difference. The flag takes a pattern, and a client chooses the name of a group. So there
+// is no flag for a name that, as a pattern, would accept other differences too.
+func (d Difference) AcceptFlag() string {
+	if strings.ContainsAny(d.Name(), "*?[") || strings.HasPrefix(d.Name(), "!") {
+		return "--accept with a pattern that matches only this name"
+	}
+	return suggest.Command("--accept %s", d.Name()).Bare()
 }
 
 // Text returns a sentence.

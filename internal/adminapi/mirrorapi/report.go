@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -52,7 +53,7 @@ type Hold struct {
 func (h Hold) Text(mirror string) string {
 	text := fmt.Sprintf("%s wait for %s: %s", h.What, cmp.Or(h.Topic, "a topic"), h.Reason)
 	if h.IsProblem {
-		text += fmt.Sprintf("; `barnabas mirror create %s --replace --ignore %s --execute` leaves it out", mirror, cmp.Or(h.Topic, "TOPIC"))
+		text += fmt.Sprintf("; %s leaves it out", suggest.Command("barnabas mirror create %s --replace --ignore %s --execute", mirror, cmp.Or(h.Topic, "TOPIC")))
 	}
 	return text
 }
@@ -279,8 +280,8 @@ func (t Topic) OlderProblem() string {
 	if t.OlderAtSource() == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the source has %d older offsets that were deleted here: `barnabas mirror undo %s %s` copies the topic anew",
-		t.OlderAtSource(), t.Mirror, t.Name)
+	return fmt.Sprintf("the source has %d older offsets that were deleted here: %s copies the topic anew",
+		t.OlderAtSource(), suggest.Command("barnabas mirror undo %s %s", t.Mirror, t.Name))
 }
 
 // PartitionProblem says what is wrong with a partition of the topic, or returns "".

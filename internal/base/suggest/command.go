@@ -14,7 +14,7 @@ import (
 // Line is a command line, or the reason why there is none. The zero value is no suggestion at all.
 type Line struct {
 	text    string // empty if there is no command
-	name    string // the first words of the command, such as "group describe"
+	name    string // the command without its values, such as "group describe ..."
 	problem string // what is wrong with a value, such as "contains a quote"
 }
 
@@ -30,11 +30,11 @@ func Command(format string, values ...any) Line {
 	return build(format, values, problemOfName)
 }
 
-// Unlogged is like [Command] for a line that repeats what its reader has typed, such as a filter or a path, and that the reader gets
-// exactly as it is. Its values may be empty, and may have quotes, backslashes and any spaces. Such a line must never reach a log: the
-// log doubles each backslash, and the shell would then run a part of the value.
+// Unlogged is like [Command] for a line with values that are no names, such as a filter, a record or a path, and that the reader gets
+// exactly as it is. Its values may be empty or long, and may have quotes, backslashes, line ends and any spaces. Such a line must never
+// reach a log: the log doubles each backslash, and the shell would then run a part of the value.
 func Unlogged(format string, values ...any) Line {
-	return build(format, values, problemOfText)
+	return build(format, values, func(text string) string { return problemOfText(strings.ReplaceAll(text, "\n", "")) })
 }
 
 func build(format string, values []any, problemOf func(string) string) Line {
@@ -98,11 +98,9 @@ func expand(pattern string, values []any) (words, parts []string) {
 	return []string{fmt.Sprintf(pattern, values...)}, parts
 }
 
-// nameOf returns the words of a format up to its first value or flag, without the program's name.
+// nameOf returns a format with dots for its values. It leaves out the program's name, so that the result is not taken for a command.
 func nameOf(format string) string {
-	name, _, _ := strings.Cut(format, "%")
-	name, _, _ = strings.Cut(name, " -")
-	return strings.TrimSpace(strings.TrimPrefix(name, "barnabas "))
+	return strings.NewReplacer("%s", "...", "%d", "...", "%v", "...").Replace(strings.TrimPrefix(format, "barnabas "))
 }
 
 // Join connects commands by an operator of the shell, such as "&&" or "|". If one of them is missing, there is no command, because the
@@ -139,13 +137,18 @@ func (l Line) Reason() string {
 
 // String returns the command in backticks, as a part of a sentence. If there is none, it returns words that fit in the same place.
 func (l Line) String() string {
-	switch {
-	case l.problem != "":
-		return strings.TrimSpace(l.name + " (" + l.Reason() + ")")
-	case l.text == "":
-		return ""
+	if l.text == "" {
+		return l.Bare()
 	}
 	return "`" + l.text + "`"
+}
+
+// Bare is like String without the backticks. It is for a flag that the reader should add, such as Command("--accept %s", name).
+func (l Line) Bare() string {
+	if l.problem != "" {
+		return l.name + " (" + l.Reason() + ")"
+	}
+	return l.text
 }
 
 // OrComment returns the command, for a line of its own. If there is none, it returns the reason as a comment of the shell.

@@ -42,7 +42,7 @@ func problemOfName(name string) string {
 func quote(word string) string {
 	isSpecial := func(r rune) bool {
 		isAlphanumeric := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9')
-		return !isAlphanumeric && !strings.ContainsRune("._-:/=,@+", r)
+		return !isAlphanumeric && !strings.ContainsRune("._-:/=,@+%", r)
 	}
 	// zsh replaces a word that begins with "=" by the path of a program.
 	if word != "" && word[0] != '=' && !strings.ContainsFunc(word, isSpecial) {

@@ -14,14 +14,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // Merge carries the records of a topic that has taken a name over to the deleted topic that gets the name back. A directory has
@@ -249,7 +249,7 @@ func (m *Merge) appendSaved(ctx context.Context, partitioner replay.Partitioner)
 func checkKeepsAll(ctx context.Context, t *transfer) error {
 	reject := func(setting, effect string, value any) error {
 		return &Error{What: "cannot append to " + t.Name, Why: "its " + setting + " would " + effect,
-			Advice: fmt.Sprintf("Change it, for example with `barnabas topic alter %s -c %s=%v`.", t.Name, setting, value)}
+			Advice: fmt.Sprintf("Change it, for example with %s.", suggest.Command("barnabas topic alter %s -c %s=%v", t.Name, setting, value))}
 	}
 	exceeds := func(setting string, value int64) bool {
 		limit, err := strconv.ParseInt(t.settings[setting], 10, 64)

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/extensions"
@@ -142,7 +143,8 @@ func (x *examination) checkKeyFiles() {
 	b := x.c.Broker()
 	for _, file := range []string{b.Encryption.KeyFile, b.Audit.KeyFile, b.RemoteCredentialsFile} {
 		if info, err := x.s.Stat(file); file != "" && err == nil && info.Mode().Perm()&0o004 != 0 {
-			x.add("configuration", Warning, "chmod 600 "+file, "%s holds a key and others may read it: mode %v", file, info.Mode().Perm())
+			x.add("configuration", Warning, suggest.Command("chmod 600 %s", file).OrComment(),
+				"%s holds a key and others may read it: mode %v", file, info.Mode().Perm())
 		}
 	}
 	if b.Encryption.KeyFile != "" || x.c.IsSet("barnabas.encryption.key.command") {
@@ -158,7 +160,8 @@ func (x *examination) checkConfigFileMode() {
 	}
 	for _, k := range config.Keys(config.ScopeBroker) {
 		if key := k.Name; k.Sensitive() && !strings.Contains(key, "certificate") && x.configSetsKey(key) { // certificates are public
-			x.add("configuration", Warning, "chmod 600 "+x.c.File(), "%s holds secrets (%s) and others may read it: mode %v", x.c.File(), key, info.Mode().Perm())
+			x.add("configuration", Warning, suggest.Command("chmod 600 %s", x.c.File()).OrComment(),
+				"%s holds secrets (%s) and others may read it: mode %v", x.c.File(), key, info.Mode().Perm())
 			return
 		}
 	}
@@ -288,7 +291,7 @@ func (x *examination) checkStorage() {
 			continue
 		default:
 			if info.Mode().Perm()&0o002 != 0 {
-				x.add("storage", Warning, "chmod o-w "+dir, "any user of this machine can write to log directory %s", dir)
+				x.add("storage", Warning, suggest.Command("chmod o-w %s", dir).OrComment(), "any user of this machine can write to log directory %s", dir)
 			}
 		}
 		free, total, err := x.s.Free(dir)

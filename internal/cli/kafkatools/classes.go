@@ -3,6 +3,8 @@ package kafkatools
 import (
 	"cmp"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 // scriptsOfClasses has the script for each class that older guides start with kafka-run-class.sh. The names have no
@@ -32,7 +34,7 @@ func replacementOf(name string, args []string) string {
 	}
 	for _, arg := range args {
 		if script := scriptsOfClasses[arg[strings.LastIndex(arg, ".")+1:]]; script != "" {
-			return cmp.Or(insteadOfTools[script], "barnabas "+script+".sh")
+			return cmp.Or(insteadOfTools[script], suggest.Command("barnabas %s.sh", script).Text())
 		}
 	}
 	return ""

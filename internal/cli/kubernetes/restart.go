@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 const (
@@ -50,8 +51,9 @@ func (c Change) checkRestart(ctx context.Context, api *API, set *statefulSet, ou
 		}
 		if !time.Now().Before(deadline) {
 			return fmt.Errorf("%w: %[2]s-%[3]d is not ready, and this change would restart %[2]s-%[4]d first, which can stop all writes. "+
-				"Try again when %[2]s-%[3]d is ready. If this change repairs it, run kubectl annotate pod %[2]s-%[3]d %[5]s=true, "+
-				"repeat the change, and then delete that pod at once", ErrRejected, c.Name, away, taken, repairAnnotation)
+				"Try again when %[2]s-%[3]d is ready. If this change repairs it, run %[5]s, "+
+				"repeat the change, and then delete that pod at once", ErrRejected, c.Name, away, taken,
+				suggest.Command("kubectl annotate pod %s-%d %s=true", c.Name, away, repairAnnotation).Bare())
 		}
 		fmt.Fprintf(out, "waiting for %s-%d, which is not ready\n", c.Name, away)
 		if err := pace.Sleep(ctx, podCheckInterval); err != nil {

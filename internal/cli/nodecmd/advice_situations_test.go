@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/barnabas-broker/barnabas/brokertest"
 	_ "github.com/barnabas-broker/barnabas/brokertest/full"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
@@ -22,6 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // These tests cause incidents, and follow their advice. testsOfAdvice lists the commands.
@@ -231,8 +230,8 @@ func TestAdviceForLostBrokers(t *testing.T) {
 	leaderless.run("topic describe --unavailable", 0, "orders")
 	derivedAdvice(leaderless, ops.Symptoms{Leaderless: one}).run("topic describe --unavailable", 0, "orders")
 	n.await("broker 2", func() bool { return n.server.Store().Image().IsAlive(2) })
-	leaderless.run("cluster elect --unclean", 0, "orders", "lost", "--execute")
-	leaderless.confirm("cluster elect --unclean")
+	leaderless.run("cluster elect", 0, "orders", "lost", "--execute")
+	leaderless.confirm("cluster elect")
 	leaderless.awaitEnd()
 
 	startWatched(t, leader)

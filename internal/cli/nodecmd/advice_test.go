@@ -192,7 +192,7 @@ var testsOfAdvice = map[string]string{
 	"fewerSegmentsAdvice: remote status":                     "TestAdviceForAFullDisk",
 	"fewerSegmentsAdvice: topic delete-records":              "TestAdviceForAFullDisk",
 	"findMetadataProblems: cluster drain":                    "TestAdviceForLostBrokers",
-	"findMetadataProblems: cluster elect --unclean":          "TestAdviceForLostBrokers",
+	"findMetadataProblems: cluster elect":                    "TestAdviceForLostBrokers",
 	"findMetadataProblems: topic describe --unavailable":     "TestAdviceForLostBrokers",
 	"behindAdvice: topic describe --under-replicated":        "TestAdviceForLostBrokers",
 	"freeSpaceAdvice: cluster log-dirs":                      "TestAdviceForAFullDisk",
@@ -266,8 +266,8 @@ func suggestedCommands(t *testing.T) (all []string) {
 	quoted := regexp.MustCompile("`(?:barnabas )?([a-z][^`]*)")
 	for _, path := range sources {
 		inspectDeclarations(t, path, func(declaration string, n ast.Node) {
-			if command, isCall := firstArgument(n, "commandLineForTopic"); isCall {
-				all = append(all, declaration+": "+command)
+			if command, isCall := firstArgument(n, "Command"); isCall {
+				all = append(all, declaration+": "+strings.TrimPrefix(command, "barnabas "))
 			}
 			for _, match := range quoted.FindAllStringSubmatch(stringOf(n), -1) {
 				all = append(all, declaration+": "+match[1])

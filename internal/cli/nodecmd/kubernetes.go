@@ -41,7 +41,7 @@ func runner(s cli.Streams) kubernetes.Runner {
 		streams := s
 		streams.Stdout = out
 		if code := cli.Run(args, streams, restoreCommand(streams)); code != 0 {
-			return fmt.Errorf("barnabas %s has failed", strings.Join(args, " "))
+			return fmt.Errorf("the command %q has failed", strings.Join(args, " "))
 		}
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/owner"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -106,7 +107,7 @@ func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams)
 	}
 	if contents.IncompleteTime.Sub(contents.Time) > maxFallback {
 		obstacles = append(obstacles, fmt.Errorf("the newest complete checkpoint is much older than the others: put the objects back, "+
-			"add --accept-missing, or choose it with --before %s", formatTime(contents.Time.Add(time.Second))))
+			"add --accept-missing, or choose it with %s", suggest.Command("--before %s", formatTime(contents.Time.Add(time.Second))).Bare()))
 	}
 	if len(contents.Missing) > 0 && !f.acceptMissing {
 		obstacles = append(obstacles, errors.New("objects are missing: put them back, or add --accept-missing"))

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -171,18 +172,16 @@ func allowsClusterAction(b *acl.Binding) bool {
 func (c *cluster) aclFinding(kind string, b *acl.Binding, text, advice string) Finding {
 	f := Finding{Kind: kind, Text: ops.FormatACL(b) + ": " + text + "."}
 	allowsEveryone := func(broker *facts.Broker) bool { return broker.Authorizer != nil && broker.Authorizer.AllowEveryone }
-	isAltered := func(name string) bool {
-		return name == "" || name != strings.TrimSpace(name) || strings.Contains(name, "\x00")
-	}
+	deletion := b.DeleteCommand()
 	switch {
 	case !c.allResponded || slices.ContainsFunc(c.brokers, allowsEveryone):
 		f.Advice = "Delete it only if all brokers have allow.everyone.if.no.acl.found=false: otherwise a resource without ACLs is open to every user."
 	case allowsClusterAction(b):
 		f.Advice = "Delete it only if no node of the cluster depends on it."
-	case slices.ContainsFunc([]string{b.ResourceName, b.Principal, b.Host}, isAltered):
-		f.Advice = "Delete it with an admin client: barnabas acl delete cannot express its names."
+	case deletion.Text() == "":
+		f.Advice = "Delete it with an admin client: " + deletion.Reason() + "."
 	default:
-		f.Advice, f.Command = advice, b.DeleteCommand()
+		f.Advice, f.Command = advice, deletion.Text()
 	}
 	return f
 }
@@ -202,7 +201,7 @@ func (r *Report) checkPasswords(c *cluster) {
 			}
 			r.add(Finding{Kind: "password", Text: "The password of user " + p.User + " " + age + ".",
 				Advice:  "Every client and every broker that logs in as this user needs the new password, and so does your own login if it is this one.",
-				Command: command("user password --generate", p.User)})
+				Command: suggest.Command("barnabas user password %s --generate", p.User).OrComment()})
 		}
 	}
 	if untimed > 0 {
@@ -219,7 +218,8 @@ func (r *Report) checkOldPasswords() {
 		}
 		reported[p.User] = true
 		r.add(Finding{Kind: "password", Text: "The old password of user " + p.User + " is still valid, until " + formatTime(p.OldExpires) + ".",
-			Advice: "First give the new password to every client and every broker that logs in as this user.", Command: command("user expire-old-password", p.User)})
+			Advice:  "First give the new password to every client and every broker that logs in as this user.",
+			Command: suggest.Command("barnabas user expire-old-password %s", p.User).OrComment()})
 	}
 }
 
@@ -237,17 +237,6 @@ func (r *Report) checkEncryption(c *cluster) {
 	}
 	for _, t := range plain {
 		r.add(Finding{Kind: "encryption", Text: "Topic " + t.Name + " is not encrypted at rest.", Advice: "The setting encrypts only new records.",
-			Command: command("config set topic", t.Name, metadata.EncryptionKey+"=true")})
+			Command: suggest.Command("barnabas config set topic %s %s=true", t.Name, metadata.EncryptionKey).OrComment()})
 	}
-}
-
-// command returns a command line with quoted arguments, or "" if a shell cannot pass the name.
-func command(words, name string, more ...string) string {
-	if strings.Contains(name, "\x00") {
-		return ""
-	}
-	if strings.HasPrefix(name, "-") {
-		words += " --"
-	}
-	return strings.Join(append([]string{"barnabas", words, acl.ShellQuote(name)}, more...), " ")
 }

@@ -87,19 +87,19 @@ func TestCommandsAreGivenOnlyWhereTheyAreSafe(t *testing.T) {
 		change func(*cluster)
 		want   string
 	}{
-		{"unused on all brokers", func(*cluster) {}, unused.DeleteCommand()},
+		{"unused on all brokers", func(*cluster) {}, unused.DeleteCommand().Text()},
 		{"used on one broker", func(c *cluster) { c.brokers[1].UnusedACLs = nil }, ""},
 		{"a broker is down", func(c *cluster) { c.allResponded = false }, ""},
 		{"a broker has just started", func(c *cluster) { c.brokers[1].Started = now }, ""},
 		{"the topic would be open", func(c *cluster) { c.brokers[1].Authorizer.AllowEveryone = true }, ""},
 		{"the topic is protected", func(c *cluster) { c.brokers[1].Authorizer.ProtectedTopics = []string{"t"} }, ""},
-		{"a broad ACL hides the use", func(c *cluster) { c.acls = c.acls.Apply([]acl.Binding{broad}, nil) }, broad.DeleteCommand()},
+		{"a broad ACL hides the use", func(c *cluster) { c.acls = c.acls.Apply([]acl.Binding{broad}, nil) }, broad.DeleteCommand().Text()},
 		{"the command would delete another ACL", func(c *cluster) { c.acls = c.acls.Apply([]acl.Binding{padded}, []acl.Binding{unused}) }, ""},
 		{"passwords", func(c *cluster) {
 			c.acls = nil
 			c.brokers[0].Passwords = []facts.Password{{User: "new", Set: now},
 				{User: "old", Set: now.AddDate(-2, 0, 0)}, {User: "unknown"}, {User: "p", Mechanism: "PLAIN"}}
-		}, "barnabas user password --generate old" + "barnabas user password --generate unknown"},
+		}, "barnabas user password old --generate" + "barnabas user password unknown --generate"},
 		{"topics", func(c *cluster) {
 			c.acls = nil
 			c.topics = []Topic{{Name: "-plain", Encrypted: new(false)}, {Name: "sealed", Encrypted: new(true)}, {Name: "unknown"}}

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -69,7 +70,8 @@ type run struct {
 func (c *Cluster) Execute(ctx context.Context, p *Plan, confirmed []string, getenv func(string) string) error {
 	r := &run{Cluster: c, passwords: map[Login]auth.Secret{}}
 	if names := p.Unconfirmed(confirmed); len(names) > 0 {
-		r.problems.Add(Position{}, "nothing was changed, because the plan needs a confirmation; add --confirm %s", strings.Join(names, ","))
+		r.problems.Add(Position{}, "nothing was changed, because the plan needs a confirmation; add %s",
+			suggest.Unlogged("--confirm %s", strings.Join(names, ",")).Bare())
 	}
 	minLength, err := c.passwordMinLength(ctx, p)
 	if err != nil {

@@ -153,7 +153,7 @@ func CheckAccepted(differences []mirrorapi.Difference) error {
 		return nil
 	}
 	d := differences[i]
-	return rejectf("the clusters differ: %s: %s, or add --accept %s", d.Text(), d.Remedy, d.Name())
+	return rejectf("the clusters differ: %s: %s, or add %s", d.Text(), d.Remedy, d.AcceptFlag())
 }
 
 // differences has all brokers compare the two clusters, and applies a policy. r is the list of the selected topics.

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -147,8 +148,9 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 		p := &s.Partitions[copying]
 		if b.plan.noteReplacementWaiting(now) {
 			b.Logger.Warn("lost brokers are not replaced yet, because other reassignments are still running", "gone", ops.FormatIDs(gone), "waiting", len(moves),
-				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("`barnabas config set cluster %s=0` lifts a limit on their rate; "+
-					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", ops.ReassignmentRateKey, p.Topic, p.Partition))
+				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("%s lifts a limit on their rate; %s stops this one",
+					suggest.Command("barnabas config set cluster %s=0", ops.ReassignmentRateKey),
+					suggest.Command("barnabas cluster reassign %s:%d --cancel --execute", p.Topic, p.Partition)))
 		}
 		return true, nil
 	}

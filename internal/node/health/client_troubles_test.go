@@ -49,15 +49,6 @@ func TestSeriesWithASubjectAreBounded(t *testing.T) {
 	}
 }
 
-func TestNameInACommandCannotRunAnything(t *testing.T) {
-	for name, want := range map[string]string{"billing": "billing", "a b;$(c)": "'a b;$(c)'", "--execute": "GROUP", "a`b": "GROUP",
-		"a'b": "GROUP", "a\nb": "GROUP", `a"b`: "GROUP", "": "GROUP"} {
-		if got := nameInCommand(name, "GROUP"); got != want {
-			t.Errorf("%q: got %s, want %s", name, got, want)
-		}
-	}
-}
-
 func TestNextStepKeepsWhatAGrantCovers(t *testing.T) {
 	for grant, want := range map[string]string{"allow it with `a`, or `b`": "a", "allow it with `a`; it covers more": "allow it with `a`; it covers more"} {
 		if got, _ := describeFailing(activity.Failing{Grants: []string{grant}}, nil).NextStep(); got != want {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -110,7 +111,7 @@ func findMetadataProblems(image *metadata.Image, starts brokerStarts, now time.T
 				incident.Count(leaderless, "partition has", "partitions have")),
 			Detail: fmt.Sprintf("%s-%d waits for its in-sync replicas, on brokers %v", topic, partition, waitsFor),
 			Advice: fmt.Sprintf("start one of these brokers, or repair its disk; `barnabas topic describe --unavailable` lists all such partitions. "+
-				"Only if these replicas are lost for good: `%s`", commandLineForTopic("cluster elect --unclean", topic))})
+				"Only if these replicas are lost for good: %s", suggest.Command("barnabas cluster elect %s --unclean", topic))})
 	}
 	return found
 }
@@ -168,7 +169,7 @@ func (w *Watch) checkInternalTopics() (found []incident.Incident) {
 		if fewest < wanted {
 			found = append(found, incident.Incident{Kind: incident.KindReplicas, Key: name, Subject: incident.Subject{Topic: name},
 				Headline: fmt.Sprintf("%s has %s, and its replication factor is set to %d", name, incident.Count(fewest, "replica", "replicas"), factor),
-				Advice:   fmt.Sprintf("`barnabas cluster reassign %s --replicas %d --execute` adds replicas", name, wanted)})
+				Advice:   suggest.Command("barnabas cluster reassign %s --replicas %d --execute", name, wanted).String() + " adds replicas"})
 		}
 	}
 	return found

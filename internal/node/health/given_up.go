@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 // maxGivenUp limits the notices of checkGivenUp, and those of checkDeadLetters.
@@ -30,8 +31,8 @@ func (w *Watch) checkGivenUp() (found []incident.Incident) {
 			Headline: "A share group has given up records",
 			Detail: fmt.Sprintf("group %.200q gave up offset %d of %s-%d %s, at %s (%s of this topic recently)",
 				g.Group, g.Last, g.Topic, g.Partition, reason, g.At.UTC().Format(time.RFC3339), incident.Count(int(g.Count), "record", "records")),
-			Advice: fmt.Sprintf("`%s` shows the record; the group does not get it again",
-				commandLineForTopic("consume", g.Topic, fmt.Sprintf("-p %d --offset %d --max 1", g.Partition, g.Last)))})
+			Advice: fmt.Sprintf("%s shows the record; the group does not get it again",
+				suggest.Command("barnabas consume %s -p %d --offset %d --max 1", g.Topic, g.Partition, g.Last))})
 	}
 	return found
 }
@@ -50,9 +51,8 @@ func (w *Watch) checkDeadLetters() (found []incident.Incident) {
 			Headline: "Records of a share group wait for their dead letters",
 			Detail: fmt.Sprintf("group %.200q cannot write those of %s-%d to %.249q (%v). "+
 				"The partition's deliveries stop when share.partition.max.record.locks records wait", s.Group, s.Source.Topic, s.Source.Partition, s.Queue, s.Err),
-			Advice: "make the dead letter topic writable; `barnabas topic describe " + nameInCommand(s.Queue, "TOPIC") + "` shows its replicas. " +
-				"To give the records up without dead letters, run `barnabas config delete group " + nameInCommand(s.Group, "GROUP") +
-				" errors.deadletterqueue.topic.name`"})
+			Advice: fmt.Sprintf("make the dead letter topic writable; %s shows its replicas. To give the records up without dead letters, run %s",
+				suggest.Command("barnabas topic describe %s", s.Queue), suggest.Command("barnabas config delete group %s errors.deadletterqueue.topic.name", s.Group))})
 	}
 	return found
 }

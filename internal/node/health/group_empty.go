@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/reading"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 const (
@@ -158,7 +159,7 @@ func isThrowaway(groupID string) bool {
 }
 
 func (g *groupProgress) describeEmpty(p *progress) incident.Incident {
-	group, name := g.groups[p.Group], nameInCommand(p.Group, "GROUP")
+	group := g.groups[p.Group]
 	how := "left"
 	if group.conn.HasExpired() {
 		how = "stopped responding"
@@ -174,6 +175,6 @@ func (g *groupProgress) describeEmpty(p *progress) incident.Incident {
 			p.Group, countMinutes(group.empty), p.Topic, p.Partition, incident.Count(int(p.Lag), "record", "records"), last),
 		Since: g.sampled.Add(-group.empty),
 		Step:  "read the application's log, and start it again",
-		Advice: fmt.Sprintf("read the application's log, and start it again; `barnabas group describe %s` shows the lag. "+
-			"If it has ended for good, `barnabas group delete %[1]s` ends this notice", name)}
+		Advice: fmt.Sprintf("read the application's log, and start it again; %s shows the lag. If it has ended for good, %s ends this notice",
+			suggest.Command("barnabas group describe %s", p.Group), suggest.Command("barnabas group delete %s", p.Group))}
 }

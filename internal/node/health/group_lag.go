@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 // maxLaggingGroups limits the incidents of each kind in this file. The oldest come first, so a low limit would let silenced notices
@@ -164,9 +165,9 @@ func (g *groupProgress) describeStuck(p *progress) incident.Incident {
 		remedy = "check the subscriptions and the assignor of the members"
 	}
 	i.Detail = fmt.Sprintf("group %.200q stays at offset %d of %s-%d, %s. %s", p.Group, p.Backlog.Offset, p.Topic, p.Partition, left, p.observation())
-	i.Step = fmt.Sprintf("%s; `%s` shows the record", remedy,
-		commandLineForTopic("consume", p.Topic, fmt.Sprintf("-p %d --offset %d --max 1", p.Partition, suspect)))
-	i.Advice = i.Step + fmt.Sprintf(", and `barnabas group describe %s` the members", nameInCommand(p.Group, "GROUP"))
+	i.Step = fmt.Sprintf("%s; %s shows the record", remedy,
+		suggest.Command("barnabas consume %s -p %d --offset %d --max 1", p.Topic, p.Partition, suspect))
+	i.Advice = i.Step + fmt.Sprintf(", and %s the members", suggest.Command("barnabas group describe %s", p.Group))
 	return i
 }
 
@@ -177,8 +178,8 @@ func (w *Watch) describeFullWindow(p *progress) incident.Incident {
 		Summary:  fmt.Sprintf("gets no new jobs from %s-%d", p.Topic, p.Partition),
 		Detail: fmt.Sprintf("group %.200q has reached share.partition.max.record.locks in %s-%d, with %d jobs delayed by their backoff and %d acquired",
 			p.Group, p.Topic, p.Partition, jobs.Delayed, jobs.Acquired),
-		Advice: fmt.Sprintf("repair what makes the jobs fail; `barnabas config set group %s barnabas.share.retry.backoff.ms=%d` "+
-			"then retries them sooner", nameInCommand(p.Group, "GROUP"), w.ShareBackoff(p.Group).Milliseconds()/2)}
+		Advice: fmt.Sprintf("repair what makes the jobs fail; %s then retries them sooner",
+			suggest.Command("barnabas config set group %s barnabas.share.retry.backoff.ms=%d", p.Group, w.ShareBackoff(p.Group).Milliseconds()/2))}
 }
 
 func (p *progress) skipped() int64 { return p.lost.count }
@@ -205,8 +206,8 @@ func (g *groupProgress) describeSkip(p *progress) incident.Incident {
 	case p.lost.expired.To > 0:
 		blameTimestamps(&i, p.Topic, p.lost.expired)
 	case p.lost.isBeyondStart:
-		i.Advice = fmt.Sprintf("set auto.offset.reset=earliest, and reset the group's offsets to read the records that still exist; `%s` shows them",
-			commandLineForTopic("topic offsets", p.Topic))
+		i.Advice = fmt.Sprintf("set auto.offset.reset=earliest, and reset the group's offsets to read the records that still exist; %s shows them",
+			suggest.Command("barnabas topic offsets %s", p.Topic))
 	}
 	return i
 }
@@ -217,8 +218,8 @@ func blameTimestamps(i *incident.Incident, topic string, e adminapi.Expired) {
 	i.Detail += fmt.Sprintf(". The records were older than retention.ms when they were written: one has the timestamp %d, which is %s",
 		e.TimestampMs, time.UnixMilli(e.TimestampMs).UTC().Format(time.RFC3339))
 	i.Advice = fmt.Sprintf("the records arrive older than retention.ms, so correct the producer's timestamps (in milliseconds), "+
-		"or replace them with `barnabas config set topic %s message.timestamp.type=LogAppendTime`. If they are right, raise retention.ms",
-		nameInCommand(topic, "TOPIC"))
+		"or replace them with %s. If they are right, raise retention.ms",
+		suggest.Command("barnabas config set topic %s message.timestamp.type=LogAppendTime", topic))
 }
 
 func (w *Watch) describeRisk(p *progress) incident.Incident {
@@ -238,8 +239,8 @@ func (w *Watch) describeRisk(p *progress) incident.Incident {
 		Summary:  fmt.Sprintf("will soon lose unread records of %s-%d", p.Topic, p.Partition),
 		Detail: fmt.Sprintf("group %.200q has not committed offset %d of %s-%d, which has reached %d%% of %s",
 			p.Group, p.Backlog.Offset, p.Topic, p.Partition, p.risk(), setting),
-		Advice: fmt.Sprintf("keep the records longer with `barnabas config set topic %s %s=%d`; then repair or add consumers",
-			nameInCommand(p.Topic, "TOPIC"), setting, doubled)}
+		Advice: fmt.Sprintf("keep the records longer with %s; then repair or add consumers",
+			suggest.Command("barnabas config set topic %s %s=%d", p.Topic, setting, doubled))}
 	if e := p.Backlog.Expired; !isBySize && e.From <= p.Backlog.Offset && p.Backlog.Offset < e.To {
 		blameTimestamps(&i, p.Topic, e)
 	}

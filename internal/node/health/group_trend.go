@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 const (
@@ -59,6 +60,6 @@ func (g *groupProgress) describeLag(p *progress) incident.Incident {
 		Detail: fmt.Sprintf("the lag of group %.200q has grown at each commit for %s, to more than %s of its work. The largest is in %s-%d, with %s",
 			p.Group, countMinutes(t.grown), countMinutes(workLeft), p.Topic, p.Partition, incident.Count(int(p.Lag), "record", "records")),
 		Since: g.sampled.Add(-t.grown - t.since),
-		Advice: fmt.Sprintf("add consumers or make them faster; if `barnabas group describe %s` shows most of the lag in one partition, "+
-			"spread its records over more keys", nameInCommand(p.Group, "GROUP"))}
+		Advice: fmt.Sprintf("add consumers or make them faster; if %s shows most of the lag in one partition, "+
+			"spread its records over more keys", suggest.Command("barnabas group describe %s", p.Group))}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 // checkClosedListeners reports the listeners whose settings did not load at the start. It leaves out the error, which may quote a secret.
@@ -17,7 +18,7 @@ func (w *Watch) checkClosedListeners() (found []incident.Incident) {
 		switch {
 		case l.MayGo:
 			advice = fmt.Sprintf("put back the files that its dynamic settings name, or return to the broker's own file with "+
-				"`barnabas config delete broker %d %s`; then restart the broker", w.NodeID, strings.Join(l.AtFault, " "))
+				"%s; then restart the broker", suggest.Command("barnabas config delete broker %d %s", w.NodeID, l.AtFault))
 		case len(l.AtFault) > 0:
 			advice = fmt.Sprintf("give %s a valid value, or put back a missing file; then restart the broker. After a deletion, "+
 				"the authorities and users of the broker's own file could log in again", strings.Join(l.AtFault, " and "))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -91,8 +92,8 @@ func (w *Watch) checkInternalCleanup() (found []incident.Incident) {
 		if !isSafe {
 			found = append(found, incident.Incident{Kind: incident.KindCleanup, Key: name, Subject: incident.Subject{Topic: name},
 				Headline: fmt.Sprintf("%s %s, so retention can delete records that are still needed", name, fault),
-				Advice: fmt.Sprintf("run `barnabas config set topic %s %s`, and check the topic's other settings: "+
-					"a tool that sends AlterConfigs removes all that it does not name", name, repair)})
+				Advice: fmt.Sprintf("run %s, and check the topic's other settings: "+
+					"a tool that sends AlterConfigs removes all that it does not name", suggest.Command("barnabas config set topic %s %s", name, repair))})
 		}
 	}
 	return found

@@ -19,7 +19,7 @@ func (w *Watch) checkDirs() (found []incident.Incident) {
 			found = append(found, incident.Incident{Kind: incident.KindFailed, Key: d.Path,
 				Headline: fmt.Sprintf("Data directory %s has failed, and its partitions are not served here", d.Path),
 				Detail:   d.Err.Error(),
-				Advice:   "repair or replace the disk, and restart the broker when `barnabas cluster can-restart " + fmt.Sprint(w.NodeID) + "` allows it"})
+				Advice:   fmt.Sprintf("repair or replace the disk, and restart the broker when `barnabas cluster can-restart %d` allows it", w.NodeID)})
 		case d.Full != nil:
 			f := incident.Incident{Kind: incident.KindFull, Key: d.Path,
 				Headline: fmt.Sprintf("The disk of %s is full, and records for its partitions are rejected", d.Path),

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 // maxUnstableMembers limits the incidents of checkRebalances.
@@ -32,7 +33,7 @@ func (w *Watch) checkRebalances() (found []incident.Incident) {
 			Headline: "A group keeps rebalancing",
 			Detail: fmt.Sprintf("in group %.200q, client %q at %s has %s %d times since %s, last as member %q (%s)",
 				m.Group, m.Last.ClientID, strings.TrimPrefix(m.Last.Host, "/"), what, m.Count, m.Since.UTC().Format(time.RFC3339), m.Last.MemberID, last),
-			Advice:  remedy + "; `barnabas group describe " + nameInCommand(m.Group, "GROUP") + "` lists the changes",
+			Advice:  remedy + "; " + suggest.Command("barnabas group describe %s", m.Group).String() + " lists the changes",
 			Step:    remedy,
 			Summary: "keeps rebalancing because of client " + incident.QuoteUnlessPlain(m.Last.ClientID), Since: m.Since, LastSeen: m.Last.Time})
 	}

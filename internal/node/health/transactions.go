@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 // hangingInterval is the time between two looks at the open transactions. The coordinators are asked only about those
@@ -113,6 +114,6 @@ func (w *Watch) checkHangingTransactions() []incident.Incident {
 		Detail: fmt.Sprintf("producer %d has it open in %s-%d from offset %d, "+
 			"and no coordinator will end it, so readers of committed records stop there. Broker %d has %s",
 			first.ProducerID, first.Topic, first.Partition, first.StartOffset, w.NodeID, incident.Count(len(s.hanging), "hanging transaction", "hanging transactions")),
-		Advice: "`" + commandLineForTopic("cluster hanging-transactions", fmt.Sprintf("%s:%d", first.Topic, first.Partition)) +
-			"` shows it, and how to commit or abort it"}}
+		Advice: suggest.Command("barnabas cluster hanging-transactions %s:%d", first.Topic, first.Partition).String() +
+			" shows it, and how to commit or abort it"}}
 }

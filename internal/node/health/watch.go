@@ -7,11 +7,9 @@ import (
 	"iter"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/group"
@@ -113,26 +111,6 @@ type Sources struct {
 // hashKey returns a short key for an incident about names that clients chose, which can be long.
 func hashKey(parts ...any) string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendln(nil, parts...)))
-}
-
-// commandLineForTopic returns a command line that takes a topic. Clients choose topic names, so a name that begins with a hyphen must
-// not be parsed as an option.
-func commandLineForTopic(command, topic string, options ...string) string {
-	arguments := slices.Concat([]string{topic}, options)
-	if strings.HasPrefix(topic, "-") {
-		arguments = slices.Concat(options, []string{"--", topic})
-	}
-	return "barnabas " + command + " " + strings.Join(arguments, " ")
-}
-
-// nameInCommand returns a name that a client chose as one argument of a suggested command, which may be pasted into a shell. It returns
-// the placeholder if the name looks like an option, would end the backticks of the advice, or could not be copied from a screen.
-func nameInCommand(name, placeholder string) string {
-	isUnsafe := func(r rune) bool { return r < ' ' || r > '~' || strings.ContainsRune("`'\"\\", r) }
-	if name == "" || name[0] == '-' || len(name) > 249 || strings.ContainsFunc(name, isUnsafe) {
-		return placeholder
-	}
-	return acl.ShellQuote(name)
 }
 
 // Watch logs incidents, and keeps the list of those that are open. One goroutine at a time may call Run or Check.

@@ -7,15 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // readPrincipals asks both clusters what the groups and accounts in the source's ACLs mean. A name that a directory cannot check
@@ -123,7 +122,7 @@ func closedResources(image *metadata.Image, m *metadata.Mirror) []string {
 		isGroup := r.Type == acl.GroupResource && mirrorapi.Matches(m.Groups, r.Name)
 		if isClosed[r] && (isTopic || isGroup) {
 			closing := controller.DenyAll(&metadata.ACL{ResourceType: r.Type, ResourceName: r.Name})
-			examples = append(examples, fmt.Sprintf("for example, make the Deny for %.300s hold here (see `barnabas acl lint`), and after a switch run `%s`",
+			examples = append(examples, fmt.Sprintf("for example, make the Deny for %.300s hold here (see `barnabas acl lint`), and after a switch run %s",
 				principal, new(closing.Binding()).DeleteCommand()))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -249,7 +250,7 @@ func (s *Service) Incidents() (open []incident.Incident) {
 		}
 		if cause, names := firstStall(r); cause != "" {
 			open = append(open, incident.Incident{Kind: incident.KindMirror, Key: r.Name, Broker: &s.NodeID, Names: names,
-				Headline: "A mirror does not copy everything", Detail: cause, Advice: "see `barnabas mirror describe " + r.Name + "`"})
+				Headline: "A mirror does not copy everything", Detail: cause, Advice: "see " + suggest.Command("barnabas mirror describe %s", r.Name).String()})
 		}
 	}
 	return open
@@ -257,23 +258,24 @@ func (s *Service) Incidents() (open []incident.Incident) {
 
 // topicIncident describes what the metadata says is wrong with a topic. All brokers report it alike.
 func topicIncident(mirror string, t mirrorapi.Topic) (headline, detail, advice string) {
+	undo := suggest.Command("barnabas mirror undo %s %s", mirror, t.Name).String()
 	switch {
 	case t.State == metadata.MirrorFailed:
 		return "A mirror topic has stopped, and may hold the only copy of records", t.Name + ": " + t.Reason,
-			"`barnabas mirror undo " + mirror + " " + t.Name + "` shows what it must give up to follow the source again"
+			undo + " shows what it must give up to follow the source again"
 	case t.State == metadata.MirrorSwitching:
 		return "A mirror topic no longer copies, and is not writable yet", t.Name,
-			"if the command was interrupted, run it again; `barnabas mirror undo " + mirror + "` shows the way back"
+			"if the command was interrupted, run it again; " + suggest.Command("barnabas mirror undo %s", mirror).String() + " shows the way back"
 	case t.State == metadata.MirrorDraining:
 		return "A mirror topic no longer takes writes, and does not copy yet", t.Name,
-			"if the command was interrupted, `barnabas mirror undo " + mirror + " " + t.Name + "` shows how it ends; " +
-				"`barnabas mirror failover " + mirror + "` makes the topic writable again"
+			"if the command was interrupted, " + undo + " shows how it ends; " +
+				suggest.Command("barnabas mirror failover %s", mirror).String() + " makes the topic writable again"
 	case t.Reason != "":
 		return "A producer has written to the old cluster", t.Name + ": " + t.Reason,
-			"move that producer, and send those records again; `barnabas mirror delete " + mirror + "` ends the watch"
+			"move that producer, and send those records again; " + suggest.Command("barnabas mirror delete %s", mirror).String() + " ends the watch"
 	case t.State == metadata.Mirroring && t.StaleKeys != "":
 		return "A mirror topic may have keys that the source has deleted", t.Name + ": " + t.StaleKeys,
-			"raise delete.retention.ms at the source above the time that a copy takes, and see `barnabas mirror undo " + mirror + " " + t.Name + "`"
+			"raise delete.retention.ms at the source above the time that a copy takes, and see " + undo
 	}
 	return "", "", ""
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -219,8 +220,9 @@ func (m *Manager) checkNothingIsLeftOut(ctx context.Context, predecessor metadat
 	}
 	// The text names no topic, because the caller needs no permission on topics.
 	return fmt.Errorf("the store has newer records of %d partitions, which this cluster lacks, as after a start from a "+
-		"backup. To get them, run `barnabas cluster restore --before %s` on empty disks. To go on without them, and use "+
-		"their offsets again, add --leave-out-newer", len(newerEnds), s.time.Add(time.Second).UTC().Format(time.RFC3339))
+		"backup. To get them, run %s on empty disks. To go on without them, and use "+
+		"their offsets again, add --leave-out-newer", len(newerEnds),
+		suggest.Command("barnabas cluster restore --before %s", s.time.Add(time.Second).UTC().Format(time.RFC3339)))
 }
 
 // Leave ends the cluster's use of its store, and forgets the backups there. It needs no store, and deletes nothing in

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -90,7 +91,7 @@ func (m *Manager) lossIncidents() (all []incident.Incident) {
 			Detail: fmt.Sprintf("%d offsets of %s",
 				offsets[topic], topic),
 			Advice: "put the objects back, of which this broker's log names the first, or give the records up with " +
-				"`barnabas remote accept-loss " + topic + "`"})
+				suggest.Command("barnabas remote accept-loss %s", topic).String()})
 	}
 	return all
 }

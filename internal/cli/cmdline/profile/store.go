@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
@@ -83,7 +84,7 @@ func (s Store) Load(name string) (*Profile, error) {
 	case err != nil:
 		return nil, err
 	case runtime.GOOS != "windows" && info.Mode().Perm()&0o077 != 0:
-		return nil, fmt.Errorf("other users have access to the profile %s: run chmod 600 %s", name, path)
+		return nil, fmt.Errorf("other users have access to the profile %s: run %s", name, suggest.Command("chmod 600 %s", path).Bare())
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {

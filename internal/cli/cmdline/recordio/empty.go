@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 )
@@ -115,5 +115,5 @@ func reasonForNoRecords(o *ConsumeOptions, n offsetCounts) string {
 	case n.scanned > 0:
 		return "the chosen offsets have only markers of transactions, or records that were aborted or compacted away"
 	}
-	return "the chosen range is empty; barnabas topic offsets " + strings.Join(o.Topics, " ") + " shows where the records are"
+	return fmt.Sprintf("the chosen range is empty; %s shows where the records are", suggest.Command("barnabas topic offsets %s", o.Topics))
 }

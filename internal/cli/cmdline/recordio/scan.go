@@ -12,14 +12,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/term"
-
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/term"
 )
 
 const (
@@ -145,8 +145,8 @@ func (c *consumer) summarize() {
 		}
 	}
 	if rest != "" {
-		fmt.Fprintf(c.e.Stderr, "barnabas: to read the rest, repeat the command with %s%s--continue %s\n",
-			timeFlag("since", c.printer.Since), timeFlag("until", c.printer.Until), rest)
+		fmt.Fprintf(c.e.Stderr, "barnabas: to read the rest, repeat the command with %s%s%s\n",
+			timeFlag("since", c.printer.Since), timeFlag("until", c.printer.Until), suggest.Unlogged("--continue %s", rest).Bare())
 	}
 }
 

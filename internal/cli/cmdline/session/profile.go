@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/profile"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -115,7 +116,8 @@ func (e *Env) RegistryURL(flag string) (string, error) {
 	own := e.Profile.Values[profile.RegistryKey]
 	if flag != "" && flag != own && e.Flags.Profile == "" {
 		return "", &Failure{What: "cannot determine which cluster is meant", Why: "the profile " + e.Profile.Name + " has another registry than the command line",
-			Advice: "To send the login of the profile there, add --profile " + e.Profile.Name + ". Otherwise name the cluster with --bootstrap-server."}
+			Advice: "To send the login of the profile there, add " + suggest.Command("--profile %s", e.Profile.Name).Bare() +
+				". Otherwise name the cluster with --bootstrap-server."}
 	}
 	if e.Bootstrap != e.Profile.Address() {
 		return flag, nil

@@ -2,8 +2,9 @@ package console
 
 import (
 	"net/http"
-	"slices"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 // changeForm is a form that changes one thing and shows the equivalent command line. The form's URL identifies the object to
@@ -14,7 +15,7 @@ type changeForm struct {
 	Action         string // the URL of the form itself
 	Text           string // what will happen
 	Fields         []formField
-	Command        string
+	Command        suggest.Line
 	Button         string
 	Destroys       bool // the change cannot be undone
 	Failure        *displayedError
@@ -55,21 +56,6 @@ func (v *pageRequest) serveChange(c *changeForm) error {
 		c.Failure = v.toDisplayedError(err)
 	}
 	return v.showPage("change", c.Title, c.Section, c)
-}
-
-// commandLineWithArg returns the command line for a command with one argument; see commandLineWithArgs.
-func commandLineWithArg(command, name string, options ...string) string {
-	return commandLineWithArgs(command, []string{name}, options...)
-}
-
-// commandLineWithArgs returns the command line for a command with arguments and options. If an argument begins with a hyphen, the
-// arguments are placed after "--" so that none is read as an option. This matters because arguments are untrusted: clients
-// choose resource names, and a link can fill in a form.
-func commandLineWithArgs(command string, arguments []string, options ...string) string {
-	if slices.ContainsFunc(arguments, func(a string) bool { return strings.HasPrefix(a, "-") }) {
-		return commandLine(slices.Concat(strings.Fields(command), options, []string{"--"}, arguments)...)
-	}
-	return commandLine(slices.Concat(strings.Fields(command), arguments, options)...)
 }
 
 // formLines returns the non-empty lines of a form field, with surrounding spaces removed.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -36,7 +37,7 @@ func (v *pageRequest) registerSchema() error {
 		{Name: "type", Label: "Type", Value: kind, Options: []string{"avro", "json", "protobuf"}},
 		{Name: "schema", Label: "Schema", Value: text, Kind: "lines", Rows: 18},
 	}
-	c.Command = commandLineWithArgs("schema register", []string{cmp.Or(subject, "SUBJECT"), "FILE"}, "--type", kind)
+	c.Command = suggest.Command("barnabas schema register %s FILE --type %s", cmp.Or(subject, "SUBJECT"), kind)
 	c.run = func() error {
 		schemaType, isKnown := schemaTypes[kind]
 		if !isKnown {

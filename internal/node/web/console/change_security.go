@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // deleteACLLink returns the address of the form that deletes an ACL.
@@ -79,7 +79,7 @@ func (v *pageRequest) newUser() error {
 		{Name: "mechanism", Label: "Mechanism", Value: mechanism, Options: scramMechanisms[1:], Help: "It must be in sasl.enabled.mechanisms of a listener."}}
 	access := userAccess{role: cmp.Or(v.trimmedFormValue("role"), userRoles[0]), topic: v.trimmedFormValue("topic"), group: v.trimmedFormValue("group")}
 	c.Fields = append(c.Fields, access.fields()...)
-	c.Command = commandLineWithArg("user create", cmp.Or(name, "USER"), append([]string{"-m", mechanism}, access.flags()...)...)
+	c.Command = suggest.Command("barnabas user create %s -m %s %s", cmp.Or(name, "USER"), mechanism, suggest.Options(access.flags()))
 	c.done = "/security/connect?" + queryOf("name", name, "mechanism", mechanism)
 	c.run = func() error {
 		switch have, err := v.mechanismsOf(name); {
@@ -102,7 +102,7 @@ func (v *pageRequest) changePassword() error {
 	c := userChangeForm("Change the password", "/security/password?"+queryOf("name", name))
 	c.Text = fmt.Sprintf("New connections of %s need the new password. Existing ones stay open, "+
 		"unless the brokers have security.profile=strict or barnabas.sasl.close.on.password.change=true. The user's console sessions end.", name)
-	c.Fields, c.Command = []formField{passwordField}, commandLineWithArg("user password", name)
+	c.Fields, c.Command = []formField{passwordField}, suggest.Command("barnabas user password %s", name)
 	c.run = func() error {
 		have, err := v.existingUserMechanisms(name)
 		if err != nil {
@@ -117,7 +117,7 @@ func (v *pageRequest) deleteUser() error {
 	name := v.r.URL.Query().Get("name")
 	c := userChangeForm("Delete the user", "/security/delete-user?"+queryOf("name", name))
 	c.Text, c.Destroys = fmt.Sprintf("The passwords of %s are deleted. Its ACLs and quotas stay.", name), true
-	c.Command = commandLineWithArg("user delete", name)
+	c.Command = suggest.Command("barnabas user delete %s", name)
 	c.run = func() error {
 		have, err := v.existingUserMechanisms(name)
 		for i := 0; err == nil && i < len(have); i++ {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // changeTimeoutMs is how long the controller may take for a change.
@@ -35,7 +35,7 @@ func (v *pageRequest) addPartitions() error {
 	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition "+
 		"than older records with the same key. Partitions cannot be removed.", ops.FormatCount(len(t.partitions), "partition"))
 	c.Fields = []formField{{Name: "partitions", Label: "New total number of partitions", Value: count, Kind: "text", Required: true}}
-	c.Command = commandLineWithArg("topic alter", t.name, "-p", cmp.Or(count, "N"))
+	c.Command = suggest.Command("barnabas topic alter %s -p %s", t.name, cmp.Or(count, "N"))
 	c.run = func() error {
 		n, err := strconv.ParseInt(count, 10, 32)
 		if err != nil {
@@ -64,7 +64,7 @@ func (v *pageRequest) deleteTopic() error {
 	}
 	c.Destroys, c.done = true, "/topics"
 	c.Fields = []formField{{Name: "confirm", Label: "Name of the topic", Help: "Type it to confirm.", Kind: "text", Required: true}}
-	c.Command = commandLineWithArg("topic delete", t.name)
+	c.Command = suggest.Command("barnabas topic delete %s", t.name)
 	c.run = func() error {
 		if v.trimmedFormValue("confirm") != t.name {
 			return inputError("this is not the name of the topic")
@@ -90,7 +90,7 @@ func (v *pageRequest) deleteGroup() error {
 	}
 	query := "?" + queryOf("id", id)
 	return v.serveChange(&changeForm{Title: "Delete the group", Button: "Delete the group", Section: "groups", Back: "/group" + query, BackText: id,
-		Action: "/group/delete" + query, Destroys: true, done: "/groups", Command: commandLineWithArg("group delete", id),
+		Action: "/group/delete" + query, Destroys: true, done: "/groups", Command: suggest.Command("barnabas group delete %s", id),
 		Text: fmt.Sprintf("The committed offsets of %s are deleted. Its consumers then begin where their auto.offset.reset says. This cannot be undone.", id),
 		run: func() error {
 			req := withLatestVersion(kmsg.NewPtrDeleteGroupsRequest())

@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // deleteRecords deletes the records that its plan has shown. Newer ones stay, and so do those of a new topic with the same name.
@@ -49,7 +49,7 @@ func (v *pageRequest) deleteRecords() error {
 		c.Text = "The topic, its settings and newer records stay. The console cannot undo this."
 		c.Loss = newLossPreview(ops.RetentionLoss{Dropped: dropped}, identity+" "+search.FormatRanges(ranges))
 	}
-	c.Command = commandLineWithArg("topic delete-records", t.name, "--all", "--execute")
+	c.Command = suggest.Command("barnabas topic delete-records %s --all --execute", t.name)
 	c.run = func() error {
 		of, plan, _ := strings.Cut(v.r.PostFormValue("confirm"), " ")
 		confirmed, err := search.ParseRanges(plan)

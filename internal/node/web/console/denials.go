@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 const denialsOnPage = 200
@@ -38,18 +39,21 @@ type denialRemedy struct {
 // remedyFor returns the remedy for a denied action: to delete the Deny ACL (the argument denial) if there is one, and
 // otherwise to add an Allow ACL.
 func remedyFor(a acl.Action, denial *acl.Binding) *denialRemedy {
+	var d acl.Decision
 	if denial != nil {
-		return &denialRemedy{Text: "Delete the denial", Command: denial.DeleteCommand(), Link: deleteACLLink(denial)}
+		d = acl.Decision{Reason: acl.MatchingACL, Binding: denial}
 	}
-	// A client chooses these names. It must not be able to trick an administrator into allowing every resource or every
-	// user.
-	if strings.TrimSpace(a.Resource.Name) == acl.Wildcard || strings.TrimSpace(a.Principal.Name) == acl.Wildcard {
-		return &denialRemedy{Text: "No ACL can allow just this request: in an ACL, * matches every name."}
+	command, advice := a.GrantCommand(d)
+	switch {
+	case command == "":
+		return &denialRemedy{Text: toSentence(advice)}
+	case denial != nil:
+		return &denialRemedy{Text: "Delete the denial", Command: command, Link: deleteACLLink(denial)}
 	}
-	r, who := &denialRemedy{Text: "Allow it", Command: a.GrantCommand(acl.Decision{})}, a.Principal.String()
-	if plain := func(s string) bool { return s == strings.TrimSpace(escapeUnprintable(s)) }; plain(who) &&
-		plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
-		r.Link = "/security/allow?" + queryOf("principal", who, "operation", a.Operation.Name(), "type", a.Resource.Type.Name(), "name", a.Resource.Name)
+	r := &denialRemedy{Text: "Allow it", Command: command}
+	if slices.Contains(formTypes, a.Resource.Type) {
+		r.Link = "/security/allow?" +
+			queryOf("principal", a.Principal.String(), "operation", a.Operation.Name(), "type", a.Resource.Type.Name(), "name", a.Resource.Name)
 	}
 	return r
 }
@@ -68,7 +72,8 @@ func (r *denialRow) Remedies() (all []*denialRemedy) {
 	}
 	grants := d.Grants()
 	if op := grants[0].Operation; op != 0 && op != r.Operation {
-		grants = append(grants, request.Grant{Text: "allow a tool only to " + r.Operation.Name(), Command: d.GrantCommand(d.Decision), Operation: r.Operation})
+		command, _ := d.GrantCommand(d.Decision)
+		grants = append(grants, request.Grant{Text: "allow a tool only to " + r.Operation.Name(), Command: command, Operation: r.Operation})
 	}
 	if d.PrefixHint(grants[0]) != "" {
 		all = append(all, &denialRemedy{Text: "If the application generates such names, use the prefix that its notice suggests", Link: "/#applications"})
@@ -76,8 +81,9 @@ func (r *denialRow) Remedies() (all []*denialRemedy) {
 	for _, g := range grants {
 		remedy := &denialRemedy{Text: strings.ToUpper(g.Text[:1]) + g.Text[1:], Command: g.Command}
 		if g.Command != "" {
-			d.Operation = g.Operation
-			remedy.Link = remedyFor(d.Action, r.Denial).Link
+			a := d.Action
+			a.Operation = g.Operation
+			remedy.Link = remedyFor(a, r.Denial).Link
 		}
 		all = append(all, remedy)
 	}
@@ -126,7 +132,7 @@ type explainAccessPage struct {
 	Remedy   *denialRemedy
 	Note     string
 	Warnings []string
-	Command  string
+	Command  suggest.Line
 	Failure  *displayedError
 }
 

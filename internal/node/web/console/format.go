@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
@@ -39,7 +40,8 @@ var functions = template.FuncMap{
 	"age":    lagTimeText,
 	"oldest": func(t ops.Total) string { return t.Text(lagTimeText) },
 
-	"commandFor": commandLineWithArg,
+	"commandText":   commandText,
+	"describeTopic": func(name string) suggest.Line { return suggest.Command("barnabas topic describe %s", name) },
 	"topicPath": func(topic string, more ...any) string {
 		path := "/topics/" + url.PathEscape(topic)
 		for _, m := range more {
@@ -141,4 +143,12 @@ func toSentence(s string) string {
 		s += "."
 	}
 	return s
+}
+
+// commandText returns what the template "command" shows for a [suggest.Line], or for the text of a command that needs no check.
+func commandText(command any) string {
+	if line, ok := command.(suggest.Line); ok {
+		return line.OrComment()
+	}
+	return fmt.Sprint(command)
 }

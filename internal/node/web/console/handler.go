@@ -17,15 +17,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/sr"
-
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/node/web"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/sr"
 )
 
 // pageTimeout is how long the brokers have to respond to the requests of one page.
@@ -339,20 +338,11 @@ func (v *pageRequest) trimmedFormValue(name string) string {
 
 // serveCommandIfRequested reports whether the request only asks for the command line that is equivalent to a form, and if so writes
 // that command line as the response. The page sends such requests while the user fills in the form.
-func (v *pageRequest) serveCommandIfRequested(command string) bool {
+func (v *pageRequest) serveCommandIfRequested(command suggest.Line) bool {
 	if v.r.PostFormValue("do") != "command" {
 		return false
 	}
 	v.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	v.w.Write([]byte(command))
+	v.w.Write([]byte(command.OrComment()))
 	return true
-}
-
-// commandLine returns a barnabas command line made of the given words, each quoted for the shell.
-func commandLine(words ...string) string {
-	words = slices.Clone(words)
-	for i := range words {
-		words[i] = acl.ShellQuote(words[i])
-	}
-	return "barnabas " + strings.Join(words, " ")
 }

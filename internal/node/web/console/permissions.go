@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
 // checkQuietly returns the error that a request which needs a permission would get, and records no denial. A page calls it
@@ -21,25 +22,32 @@ func (c *cluster) checkQuietly(op acl.Operation, resource acl.Resource) error {
 func (v *pageRequest) describeMissingPermission(e *deniedError) displayedError {
 	a := acl.Action{Principal: v.who.Principal, Host: v.who.Host, Operation: e.operation, Resource: e.resource}
 	if d := v.who.Context.Access.Authorize(a.Principal, a.Host, a.Operation, a.Resource); d.Denied() && d.Reason == acl.MatchingACL {
-		return displayedError{IsDenial: true, Command: explainCommand(a),
+		return displayedError{IsDenial: true, Command: explainCommand(a).OrComment(),
 			Text: fmt.Sprintf("An ACL denies you %s on %s. No ACL that allows it can override that.", a.Operation.Name(), resourceText(a.Resource))}
 	}
 	r := remedyFor(a, nil)
+	if r.Command == "" {
+		return displayedError{Text: toSentence(e.Error()) + " " + r.Text}
+	}
 	return displayedError{Text: toSentence(e.Error()), Command: r.Command, Link: r.Link}
 }
 
 // explainCommand returns the command that says which ACL decides on an action.
-func explainCommand(a acl.Action) string {
-	resource := strings.ReplaceAll(resourceWord(a.Resource.Type), " ", "-") + ":" + a.Resource.Name
+func explainCommand(a acl.Action) suggest.Line {
+	name := a.Resource.Name
+	if strings.HasPrefix(strings.ToUpper(name), "LITERAL:") {
+		name = "LITERAL:" + name // the command removes this word once, because the log has it before each name
+	}
+	resource := strings.ReplaceAll(resourceWord(a.Resource.Type), " ", "-") + ":" + name
 	if a.Resource.Type == acl.ClusterResource {
 		resource = "cluster"
 	}
-	var words []string
+	var words suggest.Options
 	if a.Host.IsValid() {
 		words = append(words, "--host", a.Host.String())
 	}
 	for _, group := range a.Principal.GroupNames() {
 		words = append(words, "--member-of", group)
 	}
-	return commandLineWithArgs("acl explain", []string{a.Principal.String(), a.Operation.Name(), resource}, words...)
+	return suggest.Command("barnabas acl explain %s %s %s %s", a.Principal, a.Operation.Name(), resource, words)
 }

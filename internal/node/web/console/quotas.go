@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -111,15 +111,16 @@ func (v *pageRequest) changeQuotas() error {
 			"consumer_byte_rate, request_percentage, controller_mutation_rate and, for an address, connection_creation_rate."},
 		formField{Name: "remove", Label: "Remove", Value: removeText, Kind: "lines", Help: "Names, one per line."})
 	set, remove := settingLines(setText), formLines(removeText)
-	var commands []string
+	var commands []suggest.Line
 	if len(set) > 0 {
-		commands = append(commands, commandLineWithArgs("quota set", set, flags...))
+		commands = append(commands, suggest.Command("barnabas quota set %s %s", set, suggest.Options(flags)))
 	}
 	if len(remove) > 0 {
-		commands = append(commands, commandLineWithArgs("quota delete", remove, flags...))
+		commands = append(commands, suggest.Command("barnabas quota delete %s %s", remove, suggest.Options(flags)))
 	}
-	if c.Command = strings.Join(commands, " && "); c.Command == "" {
-		c.Command = commandLineWithArg("quota set", "KEY=VALUE", flags...)
+	c.Command = suggest.Join("&&", commands...)
+	if len(commands) == 0 {
+		c.Command = suggest.Command("barnabas quota set KEY=VALUE %s", suggest.Options(flags))
 	}
 	c.run = func() error { return v.alterQuotas(entity, set, remove) }
 	return v.serveChange(c)

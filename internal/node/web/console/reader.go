@@ -9,18 +9,18 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/semaphore"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -144,7 +144,7 @@ func (r *reader) read(wanted records.Range, found func(*search.Record) error) (r
 		err = errThrottled
 	case interbroker.IsTooLarge(err):
 		err = fmt.Errorf("the record batch at offset %d is larger than %s, which is too much for this page; %s prints it", reached,
-			sizeText(MaxResponseBytes), commandLineWithArg("consume", wanted.Topic, "-p", fmt.Sprint(r.partition), "--offset", fmt.Sprint(reached), "--exit"))
+			sizeText(MaxResponseBytes), suggest.Command("barnabas consume %s -p %d --offset %d --exit", wanted.Topic, r.partition, reached).Bare())
 	}
 	return reached, err
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
@@ -68,7 +69,7 @@ func (d *decoder) detailRow(r *search.Record) recordRow {
 type recordPage struct {
 	Topic string
 	recordRow
-	Command string
+	Command suggest.Line
 }
 
 // NextOffset returns the offset after that of the record.
@@ -82,7 +83,7 @@ func (v *pageRequest) serveRecord() error {
 	if err != nil {
 		return err
 	}
-	p.Command = commandLineWithArg("consume", p.Topic, "-p", fmt.Sprint(p.Partition), "--offset", fmt.Sprint(p.Offset), "-n", "1")
+	p.Command = suggest.Command("barnabas consume %s -p %d --offset %d -n 1", p.Topic, p.Partition, p.Offset)
 	return v.showPage("record", fmt.Sprintf("%s-%d @ %d", p.Topic, p.Partition, p.Offset), "topics", p)
 }
 

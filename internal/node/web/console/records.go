@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/internal/client/search/condition"
@@ -48,8 +49,8 @@ type recordsPage struct {
 	Notes     []string
 	Failure   *displayedError // of the form
 	Replayed  int             // records that the form before this page has written
-	Download  string          // the command line that saves the records
-	Command   string
+	Download  suggest.Line    // the command line that saves the records
+	Command   suggest.Line
 
 	topic               *topicMetadata
 	query               search.Query
@@ -190,12 +191,14 @@ func (v *pageRequest) showRecords() error {
 		return err
 	}
 	p.Replayed, _ = strconv.Atoi(v.trimmedFormValue("replayed"))
-	p.Command, p.Download = p.commandLine(), p.commandLine("-o", "json")+" > records.jsonl"
+	flags := p.commandFlags()
+	p.Command = suggest.Unlogged("barnabas consume %s %s", p.Topic, flags)
+	p.Download = suggest.Unlogged("barnabas consume %s %s -o json > records.jsonl", p.Topic, flags)
 	return v.showPage("records", p.Topic+": records", "topics", p)
 }
 
-// commandLine returns the command line that does the same search, or prints approximately the same records.
-func (p *recordsPage) commandLine(more ...string) string {
+// commandFlags returns the flags with which consume does the same search, or prints approximately the same records.
+func (p *recordsPage) commandFlags() suggest.Options {
 	var words []string
 	for _, flag := range [][2]string{{"-p", p.Partition}, {"--key", p.Key}, {"--contains", p.Find}, {"--filter", p.Where}} {
 		if flag[1] != "" {
@@ -226,5 +229,5 @@ func (p *recordsPage) commandLine(more ...string) string {
 	if !p.Live() {
 		words = append(words, "--exit")
 	}
-	return commandLineWithArg("consume", p.Topic, append(words, more...)...)
+	return words
 }

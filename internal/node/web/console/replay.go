@@ -12,14 +12,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // replayBatchBytes is the size up to which replayed records share a batch.
@@ -37,7 +37,7 @@ type replayPage struct {
 	Notes         []string // of the preview
 	Plan          string   // the token that confirms the preview; empty if there is none
 	IsOutdated    bool     // the submitted token was that of another preview
-	Command       string
+	Command       suggest.Line
 	Failure       *displayedError
 
 	HasUncommitted, TakesUncommitted bool
@@ -100,7 +100,7 @@ func (v *pageRequest) serveReplay() error {
 	if err == nil {
 		p.Plan = v.h.previews.add(v.who.Principal, p.digest)
 	} else {
-		p.Command, p.Failure = "", v.toDisplayedError(err)
+		p.Command, p.Failure = suggest.Line{}, v.toDisplayedError(err)
 	}
 	return v.showPage("replay", p.Topic+": replay", "topics", p)
 }
@@ -272,8 +272,8 @@ func (p *replayPage) applyHeaders(target *replay.Target) (isSameInCommand bool) 
 	return isSameInCommand
 }
 
-func (p *replayPage) commandLine(s selection) string {
-	words := []string{"--json"}
+func (p *replayPage) commandLine(s selection) suggest.Line {
+	words := suggest.Options{"--json"}
 	if !p.KeepsTime {
 		words = append(words, "--timestamp", "now")
 	}
@@ -287,12 +287,12 @@ func (p *replayPage) commandLine(s selection) string {
 		words = append(words, "--in-clear")
 	}
 	if p.isEdited {
-		return commandLineWithArgs("produce", []string{p.Target, p.Rows[0].line()}, append(words, "-p", fmt.Sprint(p.Rows[0].To))...)
+		return suggest.Unlogged("barnabas produce %s %s %s -p %d", p.Target, p.Rows[0].line(), words, p.Rows[0].To)
 	}
 	if p.Partitioner != "" {
 		words = append(words, "--partitioner", p.Partitioner)
 	}
-	return s.commandLine() + " | " + commandLineWithArg("produce", p.Target, words...)
+	return suggest.Join("|", s.commandLine(), suggest.Command("barnabas produce %s %s", p.Target, words))
 }
 
 // writeReplay stops at the first error, so that the records of a partition keep their order.

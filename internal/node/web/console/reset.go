@@ -7,13 +7,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // resetForm is the form that moves the committed offsets of a group.
@@ -23,7 +23,7 @@ type resetForm struct {
 	Skipped   string // the link to the record that the plan skips
 	To        string // earliest, latest, offset, time or skip
 	At        string
-	Command   string
+	Command   suggest.Line
 
 	// partitions lists the partitions of Topic that have a committed offset. It is empty if every partition has one.
 	partitions []string
@@ -46,8 +46,8 @@ type plannedOffsetChange struct {
 }
 
 // commandLine returns the command line that does the same as the form.
-func (f *resetForm) commandLine(group string, execute bool) string {
-	var words []string
+func (f *resetForm) commandLine(group string, execute bool) suggest.Line {
+	var words suggest.Options
 	if f.Topic == "" {
 		words = append(words, "--all-topics")
 	} else if f.Partition != "" {
@@ -70,7 +70,7 @@ func (f *resetForm) commandLine(group string, execute bool) string {
 	if execute {
 		words = append(words, "--execute")
 	}
-	return commandLineWithArg("group reset-offsets", group, words...)
+	return suggest.Unlogged("barnabas group reset-offsets %s %s", group, words)
 }
 
 // serveOffsetReset handles the form that moves offsets. The first submission only returns a plan. Offsets change when the user submits
@@ -95,7 +95,7 @@ func (v *pageRequest) serveOffsetReset() error {
 		if len(p.Plan) > 0 {
 			// The submitted form contains only the resulting offsets, not the chosen target, so no command line can be
 			// shown.
-			p.Reset.Command = ""
+			p.Reset.Command = suggest.Line{}
 		}
 	} else {
 		p.Plan, err = v.planOffsetReset(p)

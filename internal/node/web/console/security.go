@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // aclsOnPage is the number of ACLs that a page lists.
@@ -183,7 +183,7 @@ type addACLPage struct {
 	Principal, Operation, Type, Name, Host string
 	Group                                  string // for the preset consumer
 	Prefixed                               bool
-	Command                                string
+	Command                                suggest.Line
 	Operations                             []string
 	Types                                  []string
 	Failure                                *displayedError
@@ -205,13 +205,20 @@ func (v *pageRequest) readAddACLForm() (*addACLPage, []acl.Binding) {
 	if p.Operation == "producer" || p.Operation == "consumer" {
 		return p, p.expandPreset(b)
 	}
-	p.Command = b.CreateCommand()
+	p.Command = withPlaceholders(b).CreateCommand()
 	return p, []acl.Binding{b}
+}
+
+// withPlaceholders returns the ACL for the command of a form that may not be filled in yet.
+func withPlaceholders(b acl.Binding) *acl.Binding {
+	b.Principal, b.ResourceName = cmp.Or(b.Principal, "PRINCIPAL"), cmp.Or(b.ResourceName, "NAME")
+	return &b
 }
 
 // expandPreset returns the ACLs of the flag --producer or --consumer of `barnabas acl create`, and sets p.Command. b names the topic.
 func (p *addACLPage) expandPreset(b acl.Binding) (all []acl.Binding) {
-	words := []string{"acl", "create", "--allow-principal", b.Principal, "--" + p.Operation, "--topic", b.ResourceName}
+	shown := withPlaceholders(b)
+	words := suggest.Options{"--allow-principal", shown.Principal, "--" + p.Operation, "--topic", shown.ResourceName}
 	operations := []acl.Operation{acl.Write, acl.Describe, acl.Create}
 	if p.Operation == "consumer" {
 		operations = []acl.Operation{acl.Read, acl.Describe}
@@ -221,7 +228,7 @@ func (p *addACLPage) expandPreset(b acl.Binding) (all []acl.Binding) {
 	}
 	if p.Operation == "consumer" {
 		b.ResourceType, b.ResourceName, b.Operation = acl.GroupResource, p.Group, acl.Read
-		all, words = append(all, b), append(words, "--group", p.Group)
+		all, words = append(all, b), append(words, "--group", cmp.Or(p.Group, "GROUP"))
 	}
 	if b.Host != acl.Wildcard {
 		words = append(words, "--allow-host", b.Host)
@@ -229,7 +236,7 @@ func (p *addACLPage) expandPreset(b acl.Binding) (all []acl.Binding) {
 	if b.PatternType == acl.Prefixed {
 		words = append(words, "--resource-pattern-type", "prefixed")
 	}
-	p.Command = commandLine(words...)
+	p.Command = suggest.Command("barnabas acl create %s", words)
 	return all
 }
 

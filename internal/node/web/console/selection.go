@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const (
@@ -88,23 +88,23 @@ func (s selection) read(from *reader, f func(*search.Record) error) error {
 }
 
 // commandLine returns the commands that print the records as JSON.
-func (s selection) commandLine() string {
+func (s selection) commandLine() suggest.Line {
 	const offsetsInFilter = 150
-	var commands []string
+	var commands []suggest.Line
 	for _, partition := range slices.Sorted(maps.Keys(s.offsets)) {
 		for offsets := range slices.Chunk(s.offsets[partition], offsetsInFilter) {
 			start, end := offsets[0], offsets[len(offsets)-1]+1
-			words := []string{"-p", fmt.Sprint(partition), "--offset", fmt.Sprint(start), "--until-offset", fmt.Sprint(end), "-o", "json"}
+			words := suggest.Options{"-p", fmt.Sprint(partition), "--offset", fmt.Sprint(start), "--until-offset", fmt.Sprint(end), "-o", "json"}
 			if end-start > int64(len(offsets)) {
 				words = append(words, "--filter", "offset in "+strings.ReplaceAll(fmt.Sprint(offsets), " ", ","))
 			}
-			commands = append(commands, commandLineWithArg("consume", s.topic.name, words...))
+			commands = append(commands, suggest.Unlogged("barnabas consume %s %s", s.topic.name, words))
 		}
 	}
 	if len(commands) == 1 {
 		return commands[0]
 	}
-	return "(" + strings.Join(commands, " && ") + ")"
+	return suggest.Join("&&", commands...).Subshell()
 }
 
 // String describes the selection for the audit log.

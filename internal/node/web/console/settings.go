@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // configResource identifies a resource that has settings: a topic, a broker, or all brokers.
@@ -115,15 +115,15 @@ func (v *pageRequest) topicSettings() error {
 		return err
 	}
 	c.Back += "?tab=settings"
-	return v.serveSettings(c, topicConfigResource(t.name), "retention.ms=7d", func(set, reset []string) string {
-		var options []string
+	return v.serveSettings(c, topicConfigResource(t.name), "retention.ms=7d", func(set, reset []string) suggest.Line {
+		var options suggest.Options
 		for _, line := range set {
 			options = append(options, "-c", line)
 		}
 		for _, name := range reset {
 			options = append(options, "-d", name)
 		}
-		return commandLineWithArg("topic alter", t.name, options...)
+		return suggest.Unlogged("barnabas topic alter %s %s", t.name, options)
 	})
 }
 
@@ -147,20 +147,20 @@ func (v *pageRequest) brokerSettings() error {
 	}
 	c.Action = "/brokers/" + name + "/settings"
 	c.done = c.Action
-	return v.serveSettings(c, of, "log.retention.ms=7d", func(set, reset []string) string {
-		var commands []string
+	return v.serveSettings(c, of, "log.retention.ms=7d", func(set, reset []string) suggest.Line {
+		var commands []suggest.Line
 		if len(set) > 0 {
-			commands = append(commands, commandLineWithArgs("config set", slices.Concat(words, set)))
+			commands = append(commands, suggest.Unlogged("barnabas config set %s %s", words, set))
 		}
 		if len(reset) > 0 {
-			commands = append(commands, commandLineWithArgs("config delete", slices.Concat(words, reset)))
+			commands = append(commands, suggest.Unlogged("barnabas config delete %s %s", words, reset))
 		}
-		return strings.Join(commands, " && ")
+		return suggest.Join("&&", commands...)
 	})
 }
 
 // serveSettings completes and serves a form that sets some settings and resets others.
-func (v *pageRequest) serveSettings(c *changeForm, of configResource, example string, command func(set, reset []string) string) error {
+func (v *pageRequest) serveSettings(c *changeForm, of configResource, example string, command func(set, reset []string) suggest.Line) error {
 	c.Fields = []formField{
 		{Name: "set", Label: "Set", Value: normalizeLineEnds(v.r.PostFormValue("set")), Kind: "lines",
 			Help: "One per line, such as " + example + ". The others stay as they are."},

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -105,7 +106,7 @@ type subjectPage struct {
 	Compatibility string
 	Text          displayedData
 	References    []sr.SchemaReference
-	Command       string
+	Command       suggest.Line
 }
 
 func (v *pageRequest) subjectPage() error {
@@ -127,7 +128,7 @@ func (v *pageRequest) subjectPage() error {
 		return err
 	}
 	p := &subjectPage{subjectRow: subjectRowOf(subject, &s), Text: formatForDisplay([]byte(s.Schema.Schema), shownOfValue, true), References: s.References,
-		Command: commandLineWithArg("schema show", fmt.Sprintf("%s:%d", subject, s.Version))}
+		Command: suggest.Command("barnabas schema show %s:%d", subject, s.Version)}
 	if p.Versions, err = registry.SubjectVersions(v.ctx, subject); err != nil {
 		return err
 	}

@@ -9,15 +9,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -472,7 +472,7 @@ type newTopicForm struct {
 	Partitions string
 	Replicas   string
 	Settings   string // key=value, one a line
-	Command    string
+	Command    suggest.Line
 	Failure    *displayedError
 }
 
@@ -494,7 +494,7 @@ func (v *pageRequest) readNewTopicForm() *newTopicForm {
 	for _, line := range settingLines(f.Settings) {
 		words = append(words, "-c", line)
 	}
-	f.Command = commandLineWithArg("topic create", cmp.Or(f.Name, "NAME"), words...)
+	f.Command = suggest.Unlogged("barnabas topic create %s %s", cmp.Or(f.Name, "NAME"), suggest.Options(words))
 	return f
 }
 

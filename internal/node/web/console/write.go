@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // producePage is the form that writes a record.
@@ -30,7 +30,7 @@ type producePage struct {
 	Delete                 bool   // write a null value (a tombstone), which deletes the key in a compacted topic
 	KeySchema, ValueSchema schemaChoice
 	Message                string // the Protobuf message type of the value; empty for the first one of the schema
-	Command                string
+	Command                suggest.Line
 	Written                string // partition and offset of the record just written
 	WrittenAt              string
 	Failure                *displayedError
@@ -139,7 +139,7 @@ func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 			words = append(words, "--message", p.Message)
 		}
 	}
-	p.Command = commandLineWithArgs("produce", arguments, words...)
+	p.Command = suggest.Unlogged("barnabas produce %s %s", arguments, suggest.Options(words))
 	return p, t, nil
 }
 

@@ -7,15 +7,15 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // TopicName is the topic of the schemas.
@@ -71,8 +71,8 @@ func checkMayBeginAgain(image *metadata.Image) error {
 	if image.LastDeletedTopic(TopicName) == nil {
 		return nil
 	}
-	return errorf(codeStoreFailed, "The topic %[1]s was deleted. Run `barnabas topic undelete %[1]s`, or give up its schemas with "+
-		"`barnabas topic delete --purge %[1]s`", TopicName)
+	return errorf(codeStoreFailed, "The topic %s was deleted. Run %s, or give up its schemas with %s", TopicName,
+		suggest.Command("barnabas topic undelete %s", TopicName), suggest.Command("barnabas topic delete %s --purge", TopicName))
 }
 
 func (t *Topic) findEnd(ctx context.Context, image *metadata.Image) (id protocol.UUID, end int64, err error) {
