@@ -3,15 +3,13 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"time"
 	"unicode/utf8"
-
-	"golang.org/x/term"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"golang.org/x/term"
 )
 
 // warnOfSettingsDrift prints a warning for each broker whose settings differ from the cluster's.
@@ -30,7 +28,7 @@ const defaultColumns = 120
 
 // columnsOf returns the width of the terminal to which w writes, or defaultColumns.
 func columnsOf(w io.Writer) int {
-	if f, isFile := w.(*os.File); isFile {
+	if f := session.TerminalOf(w); f != nil {
 		if columns, _, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 {
 			return columns
 		}

@@ -12,15 +12,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/internal/client/search/condition"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // consumeFlags are the flags of consume.
@@ -228,7 +228,7 @@ func (c *consumeFlags) run(e *env, topics []string) error {
 	if err != nil {
 		return err
 	}
-	if _, isFile := e.Stderr.(*os.File); !isFile {
+	if _, isFile := e.Stderr.(*os.File); !isFile && session.TerminalOf(e.Stderr) == nil {
 		mu := new(sync.Mutex)
 		e.Stdout, e.Stderr = lockedWriter{mu, e.Stdout}, lockedWriter{mu, e.Stderr}
 	}

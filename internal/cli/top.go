@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -228,7 +227,7 @@ func (e *env) showTop(s *topSample, once bool) error {
 	var screen bytes.Buffer
 	lines, columns := 40, 0
 	clear := false
-	if f, ok := e.Stdout.(*os.File); ok && !once {
+	if f := session.TerminalOf(e.Stdout); f != nil && !once {
 		if c, l, err := term.GetSize(int(f.Fd())); err == nil && c > 0 && l > 0 {
 			lines, columns, clear = l, c, true
 		}
@@ -238,7 +237,8 @@ func (e *env) showTop(s *topSample, once bool) error {
 	}
 	text := screen.String()
 	if clear {
-		text = "\x1b[H\x1b[J" + truncateToScreen(text, lines-1, columns) // move the cursor to the top left and clear the screen
+		fmt.Fprint(session.TerminalOf(e.Stdout), "\x1b[H\x1b[J") // move the cursor to the top left and clear the screen
+		text = truncateToScreen(text, lines-1, columns)
 	}
 	_, err := io.WriteString(e.Stdout, text)
 	return err

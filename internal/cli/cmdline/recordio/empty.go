@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 )
@@ -43,7 +44,7 @@ func (o *ConsumeOptions) startsAtEnd() bool {
 
 // explainWait tells a person why the terminal stays empty although the topic may have records.
 func (c *consumer) explainWait() {
-	if o := c.o; o.Exit || o.Quiet || !o.startsAtEnd() || !isTerminal(c.e.Stderr) {
+	if o := c.o; o.Exit || o.Quiet || !o.startsAtEnd() || session.TerminalOf(c.e.Stderr) == nil {
 		return
 	}
 	hint := "waiting for new records; --from-beginning also reads the earlier ones"

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"os"
 	"runtime"
@@ -19,7 +18,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/term"
 )
 
 const (
@@ -177,30 +175,25 @@ type progress struct {
 }
 
 func (c *consumer) newProgress() *progress {
-	return &progress{c: c, total: max(1, search.CountOffsets(c.ranges)), shownAt: time.Now(), isTerminal: isTerminal(c.e.Stderr)}
-}
-
-func isTerminal(w io.Writer) bool {
-	f, isFile := w.(*os.File)
-	return isFile && term.IsTerminal(int(f.Fd()))
+	return &progress{c: c, total: max(1, search.CountOffsets(c.ranges)), shownAt: time.Now(), isTerminal: session.TerminalOf(c.e.Stderr) != nil}
 }
 
 func (p *progress) show() {
-	c, interval, end := p.c, 5*time.Second, "\n"
+	c, out, interval, end := p.c, p.c.e.Stderr, 5*time.Second, "\n"
 	if p.isTerminal {
-		interval, end = 250*time.Millisecond, "\r"
+		out, interval, end = session.TerminalOf(out), 250*time.Millisecond, "\r"
 	}
 	if c.o.Quiet || !c.printer.Filters() || time.Since(p.shownAt) < interval {
 		return
 	}
 	percent := max(0, 100*(p.total-search.CountOffsets(c.ranges))/p.total)
-	fmt.Fprintf(c.e.Stderr, "barnabas: %d%% searched, found %d of %d records%s", percent, c.read, c.counts.Searched, end)
+	fmt.Fprintf(out, "barnabas: %d%% searched, found %d of %d records%s", percent, c.read, c.counts.Searched, end)
 	p.shownAt, p.isShown = time.Now(), p.isTerminal
 }
 
 func (p *progress) clear() {
 	if p.isShown {
-		fmt.Fprint(p.c.e.Stderr, "\r\x1b[K")
+		fmt.Fprint(session.TerminalOf(p.c.e.Stderr), "\r\x1b[K")
 	}
 	p.isShown = false
 }

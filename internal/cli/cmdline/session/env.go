@@ -90,8 +90,8 @@ type Streams struct {
 
 // NewEnv returns an Env for the streams, with no flags set.
 func NewEnv(s Streams) *Env {
-	return &Env{Ctx: cmp.Or(s.Context, context.Background()), Stdin: s.Stdin, Stdout: s.Stdout, Stderr: s.Stderr, Getenv: s.Getenv,
-		Network: s.Network, ignoresSignals: s.Context != nil}
+	return &Env{Ctx: cmp.Or(s.Context, context.Background()), Stdin: s.Stdin, Stdout: escapeIfTerminal(s.Stdout), Stderr: escapeIfTerminal(s.Stderr),
+		Getenv: s.Getenv, Network: s.Network, ignoresSignals: s.Context != nil}
 }
 
 // CancelOnSignal makes SIGINT and SIGTERM cancel e.Ctx, until stop is called.
