@@ -123,6 +123,9 @@ func postHandler[T any](status int, f func(context.Context, T) (any, error)) htt
 		case errors.Is(err, errNotReached):
 			http.Error(w, err.Error(), http.StatusGatewayTimeout)
 		case err != nil:
+			if errors.Is(err, errStopped) || errors.Is(err, errAllStopped) {
+				w.Header().Set("Barnabas-Error", "broker-down") // by this, Stop in the module testbroker knows that it has nothing to do
+			}
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		case status == http.StatusNoContent:
 			w.WriteHeader(status)

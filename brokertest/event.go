@@ -109,7 +109,7 @@ func (c *cluster) triggerEvent(ctx context.Context, e Event) (broker int32, err 
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	if len(c.runningBrokers()) == 0 && e.Kind != BrokerUp {
-		return noBroker, errors.New("no broker runs")
+		return noBroker, errAllStopped
 	}
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
@@ -146,8 +146,9 @@ func (c *cluster) broker(id int32) *Broker {
 }
 
 var (
-	errStopped = errors.New("the broker is down")
-	errAlone   = errors.New("this needs a cluster: start three brokers")
+	errStopped    = errors.New("the broker is down")
+	errAllStopped = errors.New("no broker runs")
+	errAlone      = errors.New("this needs a cluster: start three brokers")
 )
 
 func (b *Broker) stopForEvent(ctx context.Context) error {

@@ -334,12 +334,19 @@ func (p *Partition) mayAppend(role *Role, requiredAcks int16, origin log.AppendO
 		return protocol.ErrNotLeaderOrFollower
 	}
 	if requiredAcks == -1 && len(role.ISR) < role.MinISR {
-		return protocol.Errorf(protocol.ErrNotEnoughReplicas,
+		return ShortISRError{protocol.Errorf(protocol.ErrNotEnoughReplicas,
 			"The size of the current ISR %v is insufficient to satisfy the min.isr requirement of %d for partition %v",
-			role.ISR, role.MinISR, p.TopicPartition)
+			role.ISR, role.MinISR, p.TopicPartition)}
 	}
 	return nil
 }
+
+// ShortISRError rejects a write because the ISR is smaller than min.insync.replicas. Its code alone does not say so: the broker also
+// sends NOT_ENOUGH_REPLICAS for other rejections that a producer should retry.
+type ShortISRError struct{ error }
+
+// Unwrap returns the error with the code and the message for the client.
+func (e ShortISRError) Unwrap() error { return e.error }
 
 // onAppended moves the high watermark after an append and wakes the requests that wait for it.
 func (p *Partition) onAppended(leaderEpoch int32, firstOffset, size, records int64) {

@@ -17,8 +17,9 @@ var transport = &http.Transport{DisableKeepAlives: true}
 
 // rejection is the error of a call that the program has rejected.
 type rejection struct {
-	status  int
-	message string
+	status       int
+	message      string
+	isBrokerDown bool // the call needs a broker that is not running
 }
 
 // Error returns the program's message.
@@ -51,7 +52,8 @@ func (c *cluster) callContext(ctx context.Context, method, path string, body, re
 	case err != nil:
 		return fmt.Errorf("read the response to %s %s: %w", method, path, err)
 	case response.StatusCode >= http.StatusMultipleChoices:
-		return &rejection{status: response.StatusCode, message: strings.TrimSpace(string(text))}
+		return &rejection{status: response.StatusCode, message: strings.TrimSpace(string(text)),
+			isBrokerDown: response.Header.Get("Barnabas-Error") == "broker-down"}
 	case result == nil:
 		return nil
 	}

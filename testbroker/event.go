@@ -1,8 +1,6 @@
 package testbroker
 
-import (
-	"strings"
-)
+import "errors"
 
 // EventKind says what happens in an [Event].
 type EventKind string
@@ -68,7 +66,8 @@ func (b *Broker) Cause(e Event) (broker int32) {
 func (b *Broker) Stop() {
 	b.test().Helper()
 	err := b.call("POST", "/events", Event{Kind: BrokerDown, Broker: b.id}, nil)
-	wasDown := err != nil && (strings.HasSuffix(err.Error(), "the broker is down") || err.Error() == "no broker runs")
+	var rejected *rejection
+	wasDown := errors.As(err, &rejected) && rejected.isBrokerDown
 	if !wasDown {
 		b.failOnError(err)
 	}

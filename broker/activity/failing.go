@@ -40,6 +40,7 @@ type Failure struct {
 	InstanceID string       // of a static member
 	Listener   string       // set only before the login, and for an absence
 	Reason     string
+	IsShortISR bool // Reason says that the ISR is smaller than min.insync.replicas
 
 	Denied      *acl.Action // nil unless the error is a denial; it never changes
 	IsProducer  bool        // a guess about the client of a denial
@@ -203,6 +204,7 @@ func (h history) patience() int64 {
 func (s *streak) note(f Failure, interval int64) {
 	if f.Reason == "" && f.Resource == s.last.Resource { // not each response has the reason
 		f.Reason, f.Denied, f.IsProducer, f.Topic = s.last.Reason, s.last.Denied, s.last.IsProducer, s.last.Topic
+		f.IsShortISR = s.last.IsShortISR
 	}
 	if s.key.isMany && f.Resource.Type == s.last.Resource.Type {
 		f.EarlierName = s.last.Resource.Name

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -118,6 +119,7 @@ func (c *Conn) describeFailure(found network.Failure, row *activity.CodeRow) act
 	if f.Reason != "" && f.Resource.Type != acl.TopicResource {
 		f.Topic = found.Topic
 	}
+	_, f.IsShortISR = errors.AsType[replication.ShortISRError](found.Reason)
 	if denial, ok := errors.AsType[*request.Denial](found.Reason); ok {
 		f.Denied, f.IsProducer = &denial.Action, denial.IsProducer
 	}

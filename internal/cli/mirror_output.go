@@ -59,10 +59,8 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 		}
 		writeDifferences(b, r)
 		writeSkipped(b, r)
-		for _, problem := range r.Problems {
-			if strings.HasPrefix(problem, mirrorapi.ACLProblem) {
-				printLine(b, "problem with %s", problem)
-			}
+		for _, problem := range r.ACLProblems {
+			printLine(b, "problem with %s", problem)
 		}
 		for _, note := range r.Notes {
 			printLine(b, "%s", note)

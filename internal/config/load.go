@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/config/imageenv"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -153,6 +154,28 @@ func load(o Options) (*loader, error) {
 	return l, nil
 }
 
+// checkedAgainst has, for a key, the other keys that its rules compare it with. If one of these is invalid, the rules see its default
+// instead, and would blame a setting that may be right.
+var checkedAgainst = map[string][]string{
+	"advertised.listeners": {"listeners", "listener.security.protocol.map", "controller.listener.names"},
+	"broker.id":            {"reserved.broker.max.id", "broker.id.generation.enable"},
+	"connection.failed.authentication.delay.ms": {"connections.max.idle.ms"},
+	"controller.listener.names":                 {"listeners", "process.roles"},
+	"controller.quorum.voters":                  {"node.id", "process.roles", "controller.quorum.bootstrap.servers", "barnabas.cluster.secret"},
+	"early.start.listeners":                     {"listeners"},
+	"inter.broker.listener.name":                {"listeners", "advertised.listeners", "listener.security.protocol.map", "security.inter.broker.protocol"},
+	"listeners":                                 {"advertised.listeners", "listener.security.protocol.map", "controller.listener.names"},
+	"log.cleaner.min.compaction.lag.ms":         {"log.cleaner.max.compaction.lag.ms"},
+	"max.connections.per.ip":                    {"max.connections.per.ip.overrides"},
+	"node.id":                                   {"broker.id", "process.roles"},
+	"queued.max.request.bytes":                  {"socket.request.max.bytes"},
+	"sasl.mechanism.inter.broker.protocol":      {"sasl.enabled.mechanisms"},
+	"security.inter.broker.protocol":            {"listeners", "advertised.listeners", "listener.security.protocol.map"},
+	metadata.CordonedDirsKey:                    {"log.dirs", "log.dir"},
+	remoteNewTopicsKey:                          {RemoteURLKey},
+	RemoteSystemKey:                             {RemoteURLKey},
+}
+
 // crossCheckValidSettings applies the rules that span several keys, ignoring settings that are invalid on their own. It does not
 // report problems that are only a consequence of an invalid setting.
 func (l *loader) crossCheckValidSettings() {
@@ -164,7 +187,7 @@ func (l *loader) crossCheckValidSettings() {
 	l.c.mirrorNodeAndBrokerID()
 	l.crossCheckAndBuild(len(wrong) == 0)
 	for _, p := range l.problems {
-		if !slices.ContainsFunc(wrong, func(w *Problem) bool { return w.Name == p.Name || strings.Contains(p.Reason, w.Name) }) {
+		if !slices.ContainsFunc(wrong, func(w *Problem) bool { return w.Name == p.Name || slices.Contains(checkedAgainst[p.Name], w.Name) }) {
 			wrong = append(wrong, p)
 		}
 	}

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/hashicorp/raft"
 )
 
 const (
@@ -111,6 +109,43 @@ func secondClusterError(caller string) error {
 		"Name all controllers in its configuration, move the content of its log.dirs away, and start it", caller)
 }
 
+// mismatch says how the metadata of two nodes with the same original cluster id differs.
+type mismatch uint8
+
+const (
+	noMismatch    mismatch = iota // also for nodes of unrelated clusters
+	otherRecovery                 // only one of the two has the metadata of the latest recovery
+	otherHistory                  // one of the two has begun anew on empty disks
+)
+
+// mismatchError is the rejection of a hello for a [mismatch].
+type mismatchError struct {
+	error
+	kind mismatch
+}
+
+func (e mismatchError) Unwrap() error { return e.error }
+
+func mismatchOf(err error) mismatch {
+	found, _ := errors.AsType[mismatchError](err)
+	return found.kind
+}
+
+// rejectionOf returns the error of the response to a hello. The error code is the same for all kinds of foreign nodes, so the kind is
+// taken from the ids that the two nodes have exchanged. The message cannot tell it, because another release may word it differently.
+func rejectionOf(h hello, response helloResponse) error {
+	areUnrelated := h.ClusterID != "" && response.ClusterID != "" && stripRecoverySuffix(h.ClusterID) != stripRecoverySuffix(response.ClusterID)
+	switch {
+	case !errors.Is(response.Err, protocol.ErrInconsistentClusterID), areUnrelated:
+		return response.Err
+	case h.History != "" && response.History != "" && h.History != response.History:
+		return mismatchError{response.Err, otherHistory}
+	case h.ClusterID != "" && response.ClusterID != "" && h.ClusterID != response.ClusterID:
+		return mismatchError{response.Err, otherRecovery}
+	}
+	return response.Err
+}
+
 // joinFailures collects the responses of the addresses that have not admitted this node, and decides whether it gives up.
 type joinFailures struct {
 	asked, foreign int
@@ -126,7 +161,7 @@ func (f *joinFailures) add(err error, isConnected bool) {
 	switch {
 	case rejected == nil || rejected.Code != protocol.ErrInconsistentClusterID:
 		f.last, f.hasPeer = err, f.hasPeer || isConnected
-	case strings.HasSuffix(rejected.Message, rejoinAdvice):
+	case mismatchOf(err) == otherRecovery:
 		f.recoveryErr = err
 	default:
 		f.foreignErr = err

@@ -9,10 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/hashicorp/raft"
 )
 
 func TestDecideFounding(t *testing.T) {
@@ -115,6 +114,27 @@ func TestBrokerGivesUpOnlyIfAllControllersAreForeign(t *testing.T) {
 		failures.add(foreign, false)
 		if err := failures.result(joiner{hasMetadata: true}); errors.Is(err, foreign) != givesUp {
 			t.Errorf("beside %v: %v", other, err)
+		}
+	}
+}
+
+func TestKindOfARejectionDoesNotDependOnItsWords(t *testing.T) {
+	reworded := protocol.Errorf(protocol.ErrInconsistentClusterID, "the words of another release")
+	for _, c := range []struct {
+		response helloResponse
+		want     mismatch
+	}{
+		{helloResponse{Err: reworded, ClusterID: "ours/1", History: "h"}, otherRecovery},
+		{helloResponse{Err: reworded, ClusterID: "ours/1", History: "other"}, otherHistory},
+		{helloResponse{Err: reworded, ClusterID: "ours", History: "other"}, otherHistory},
+		{helloResponse{Err: reworded, ClusterID: "theirs", History: "other"}, noMismatch},
+		{helloResponse{Err: protocol.ErrUnsupportedVersion, ClusterID: "ours/1"}, noMismatch},
+	} {
+		err := rejectionOf(hello{ClusterID: "ours", History: "h"}, c.response)
+		var failures joinFailures
+		failures.add(err, false)
+		if mismatchOf(err) != c.want || !errors.Is(err, c.response.Err) || (failures.recoveryErr != nil) != (c.want == otherRecovery) {
+			t.Errorf("%+v: kind %d, %+v", c.response, mismatchOf(err), failures)
 		}
 	}
 }

@@ -14,10 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/hashicorp/raft"
 )
 
 // Network makes connections between the nodes of a cluster. The other end of each connection has been authenticated and
@@ -367,7 +366,7 @@ func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPo
 	}
 	if err == nil {
 		l.met(w.Name, w.History)
-		err = w.Err
+		err = rejectionOf(h, w)
 	}
 	if err != nil {
 		conn.Close()

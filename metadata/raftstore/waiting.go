@@ -11,10 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/hashicorp/raft"
 )
 
 const (
@@ -150,7 +149,7 @@ func describeConnectionFailure(address string, err error) string {
 			return system.Error() + " by " + dialed.Addr.String()
 		}
 		return system.Error()
-	case errors.As(err, &rejected) && (strings.HasSuffix(rejected.Message, rejoinAdvice) || strings.HasSuffix(rejected.Message, otherHistoryAdvice)):
+	case errors.As(err, &rejected) && mismatchOf(err) != noMismatch: // the message has its own advice
 		return rejected.Message
 	case errors.As(err, &rejected) && rejected.Code == protocol.ErrInconsistentClusterID:
 		return rejected.Message + " To make them one, stop the node whose data is not needed, empty its log.dirs, and start it."

@@ -23,7 +23,8 @@ type Report struct {
 	LeftOut         []string          `json:"leftOut,omitempty"`  // the topics of the source that the patterns do not select
 	Uncopied        []string          `json:"uncopied,omitempty"` // selected topics of the source whose copies were deleted here
 	Holds           []Hold            `json:"holds,omitempty"`
-	Problems        []string          `json:"problems,omitempty"` // in the status, they name no topic and no group
+	Problems        []string          `json:"problems,omitempty"`    // in the status, they name no topic and no group
+	ACLProblems     []string          `json:"aclProblems,omitempty"` // those of Problems that plans show too
 	Notes           []string          `json:"notes,omitempty"`
 	// Differences is set in the plans and the results of switches and failbacks.
 	Differences []Difference `json:"differences,omitempty"`
@@ -38,8 +39,12 @@ type Report struct {
 	ShareCoordinated  []int32 `json:"shareCoordinated,omitempty"`
 }
 
-// ACLProblem begins each of Report.Problems which says that permissions differ from those at the source. Plans show these.
-const ACLProblem = "ACLs: "
+// AddACLProblems adds problems which say that permissions differ from those at the source.
+func (r *Report) AddACLProblems(texts ...string) {
+	for _, text := range texts {
+		r.Problems, r.ACLProblems = append(r.Problems, "ACLs: "+text), append(r.ACLProblems, "ACLs: "+text)
+	}
+}
 
 // Hold says that offsets or positions of the source do not count here yet, because a topic lacks records.
 type Hold struct {
@@ -423,6 +428,7 @@ func mergeOne(reports []Report) Report {
 		all.LeftOut = union(all.LeftOut, r.LeftOut)
 		all.Uncopied = union(all.Uncopied, r.Uncopied)
 		all.Problems = union(all.Problems, r.Problems)
+		all.ACLProblems = union(all.ACLProblems, r.ACLProblems)
 		all.Notes = union(all.Notes, r.Notes)
 		all.Coordinators = max(all.Coordinators, r.Coordinators)
 		all.Coordinated = union(all.Coordinated, r.Coordinated)

@@ -3,21 +3,22 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // verify compares the metadata in ZooKeeper with the metadata that the running brokers report. It renders both as lines of
@@ -251,7 +252,7 @@ func querySecurityLines(ctx context.Context, client *kadm.Client) (lines []strin
 		return nil, err
 	}
 	for _, r := range acls {
-		if r.Err != nil && !strings.Contains(r.Err.Error(), "SECURITY_DISABLED") {
+		if r.Err != nil && !errors.Is(r.Err, kerr.SecurityDisabled) {
 			return nil, fmt.Errorf("ACLs: %w", r.Err)
 		}
 		for _, a := range r.Described {

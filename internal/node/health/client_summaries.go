@@ -32,7 +32,7 @@ func summarizeFailing(f *activity.Failing) string {
 // code when a producer only has to retry later, for example while its transaction cannot be verified, because every client retries after
 // it. A notice that took the code literally would send the operator in search of a missing broker.
 func isOtherRetry(f *activity.Failing) bool {
-	return f.Code == protocol.ErrNotEnoughReplicas && f.Reason != "" && !strings.Contains(f.Reason, "current ISR")
+	return f.Code == protocol.ErrNotEnoughReplicas && f.Reason != "" && !f.IsShortISR
 }
 
 // wordsFor returns a summary in which %s stands for the resource or the listener.

@@ -68,12 +68,12 @@ func TestClientThatMayBeIdleFiresNoAlert(t *testing.T) {
 
 func TestOnlyAShortISRIsBlamedOnTheReplicas(t *testing.T) {
 	for reason, isISR := range map[string]bool{
-		"": true,
-		"The size of the current ISR [1] is insufficient to satisfy the min.isr requirement of 2 for partition t-0":   true,
+		"":                      true,
+		"The ISR is too small.": true,
 		"Unable to verify the partition has been added to the transaction. Underlying error: CONCURRENT_TRANSACTIONS": false,
-		"The broker has no memory for another producer id of this principal.":                                         false,
+		"The schemas of the subject current ISR cannot be read now.":                                                  false,
 	} {
-		i := describeFailing(activity.Failing{Failure: activity.Failure{Code: protocol.ErrNotEnoughReplicas, Reason: reason}}, nil)
+		i := describeFailing(activity.Failing{Failure: activity.Failure{Code: protocol.ErrNotEnoughReplicas, Reason: reason, IsShortISR: isISR && reason != ""}}, nil)
 		if strings.Contains(i.Summary, "replicas") != isISR || strings.Contains(i.Advice, "replicas") != isISR {
 			t.Errorf("with the reason %q, the notice is %q, and its advice is %q", reason, i.Summary, i.Advice)
 		}

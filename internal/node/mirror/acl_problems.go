@@ -93,9 +93,9 @@ func findClosed(image *metadata.Image) map[acl.Resource]bool {
 type aclProblems map[string]string
 
 func (p aclProblems) add(a metadata.ACL, reason string) {
-	text := mirrorapi.ACLProblem + "an Allow is not copied in full, because " + reason
+	text := "an Allow is not copied in full, because " + reason
 	if a.Permission == acl.Deny {
-		text = mirrorapi.ACLProblem + "the resource of a Deny is closed to all principals, because " + reason
+		text = "the resource of a Deny is closed to all principals, because " + reason
 	}
 	p[text] = max(p[text], a.Principal)
 }
@@ -129,6 +129,6 @@ func closedResources(image *metadata.Image, m *metadata.Mirror) []string {
 	if len(examples) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s%d of the topics and groups would stay closed to all principals: %s",
-		mirrorapi.ACLProblem, len(examples), slices.Min(examples))}
+	return []string{fmt.Sprintf("%d of the topics and groups would stay closed to all principals: %s",
+		len(examples), slices.Min(examples))}
 }

@@ -10,12 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // shortTombstoneLife is the delete.retention.ms below which the plan warns: a first copy or a break can easily take
@@ -223,7 +222,7 @@ func (c *creation) planACLs(ctx context.Context) error {
 		c.notef("this cluster's own ACLs stay in force, unless the source has the same: compare `barnabas acl list` of both")
 	}
 	if authorizer.DryRun {
-		c.report.Problems = append(c.report.Problems, mirrorapi.ACLProblem+"none has an effect here: set barnabas.acl.dry.run=false")
+		c.report.AddACLProblems("none has an effect here: set barnabas.acl.dry.run=false")
 	}
 	return c.planPrincipals(ctx, resources)
 }
@@ -246,10 +245,10 @@ func (c *creation) planPrincipals(ctx context.Context, resources []kmsg.Describe
 		acl.GroupResource: groupsWithACLs(&c.Mirror, c.image, resources, groups, principals),
 	}, *principals)
 	if err != nil {
-		c.report.Problems = append(c.report.Problems, mirrorapi.ACLProblem+err.Error())
+		c.report.AddACLProblems(err.Error())
 	}
 	for _, text := range sortedKeys(problems) {
-		c.report.Problems = append(c.report.Problems, fmt.Sprintf("%s (such as for %.300s)", text, problems[text]))
+		c.report.AddACLProblems(fmt.Sprintf("%s (such as for %.300s)", text, problems[text]))
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func (s *Service) list(_ context.Context, in mirrorapi.Name) ([]mirrorapi.Part, 
 		return nil, err
 	}
 	r := l.fullReport(image)
-	r.Problems = append(r.Problems, closedResources(image, &r.Mirror)...)
+	r.AddACLProblems(closedResources(image, &r.Mirror)...)
 	return mirrorapi.Split(r), nil
 }
 

@@ -67,7 +67,7 @@ func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorapi.Rep
 			r.Problems = append(r.Problems, fmt.Sprintf("cannot %s: %s", task, f.text))
 		}
 	}
-	r.Problems = append(r.Problems, sortedKeys(l.aclProblems)...)
+	r.AddACLProblems(sortedKeys(l.aclProblems)...)
 
 	// Each round waits for a moment. A hold is shown only if it lasts, and is a problem only after longHold.
 	for _, what := range slices.Sorted(maps.Keys(l.holds)) {
