@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -75,5 +76,23 @@ func TestPasswordPromptNeedsATerminal(t *testing.T) {
 		if _, err := (&env{Env: &session.Env{Stdin: stdin}}).askPassword("alice"); err != errNoTerminal {
 			t.Errorf("%T: %v", stdin, err)
 		}
+	}
+}
+
+func TestNamesReachATerminalEscaped(t *testing.T) {
+	keyboard, terminal := openTerminal(t)
+	streams := Streams{Stdout: terminal, Stderr: terminal, Getenv: func(string) string { return "" }}
+	Run([]string{"kafka-topics.sh", "--\x1b]0;marker\x07"}, streams)
+	fmt.Fprint(session.NewEnv(streams).Stdout, "group \x1b]0;marker\x07\nEND")
+	var shown []byte
+	for buffer := make([]byte, 4096); !bytes.HasSuffix(shown, []byte("END")); {
+		n, err := keyboard.Read(buffer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		shown = append(shown, buffer[:n]...)
+	}
+	if bytes.ContainsAny(shown, "\x1b\x07") || !bytes.Contains(shown, []byte(`group \x1b]0;marker\x07`)) {
+		t.Errorf("the terminal got %q", shown)
 	}
 }
