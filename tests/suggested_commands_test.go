@@ -29,7 +29,7 @@ var (
 )
 
 // notCommands are texts that commandWithValue matches, and that suggest nothing.
-var notCommands = []string{"internal/base/keys/key.go: barnabas %s", "internal/node/web/monitor/server.go: barnabas %s\n",
+var notCommands = []string{"internal/base/keys/key.go: barnabas %s", "internal/node/web/monitor/server.go: barnabas %s",
 	"internal/config/tiering.go: When `remote.log.copy.disable`"}
 
 // mayUseUnlogged has the places whose commands go straight to a page or a terminal, or have only values that are escaped already.

@@ -101,13 +101,13 @@ func TestPastedGrantAllowsOnlyWhatWasDenied(t *testing.T) {
 func TestPastedDeletionRemovesOnlyTheFinding(t *testing.T) {
 	n, _ := startSecured(t)
 	n.command(0, "topic create hr")
-	n.command(0, "acl create --allow-principal User:alice --operation Read --topic hr")
+	n.command(0, "acl create --allow-principal User:alice --operation Write --topic hr")
 	deny := func(topic string) acl.Binding {
 		return acl.Binding{ResourceType: acl.TopicResource, ResourceName: topic, PatternType: acl.Literal, Principal: "User:billing",
 			Host: acl.Wildcard, Operation: acl.All, Permission: acl.Deny}
 	}
 	allow := deny("hr")
-	allow.Principal, allow.Operation, allow.Permission = "User:alice", acl.Read, acl.Allow
+	allow.Principal, allow.Operation, allow.Permission = "User:alice", acl.Write, acl.Allow
 	all, kept := []acl.Binding{allow}, []acl.Binding{allow}
 	// Only the Deny for hr has an effect. The other topics do not exist, so lint finds their ACLs.
 	names := slices.DeleteFunc(append(shelltest.Names(t, 30), "hr", "hr "), func(name string) bool { return name == acl.Wildcard })
@@ -119,7 +119,8 @@ func TestPastedDeletionRemovesOnlyTheFinding(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range created {
-		if b := deny(c.Name); c.Err == nil {
+		if c.Err == nil {
+			b := deny(c.Name)
 			all = append(all, b)
 			if c.Name == "hr" || b.DeleteCommand().Text() == "" {
 				kept = append(kept, b)

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // failback makes topics follow the source again, from any state:
@@ -333,7 +333,7 @@ func CheckFailback(r mirrorapi.Report, accepted []string, saveTo SaveOptions) er
 	}
 	for _, t := range r.TopicStates {
 		if t.Tiered && t.Anew && slices.ContainsFunc(t.Led, losesOlder) && !mirrorapi.Matches(accepted, t.Name) {
-			return rejectf("%s is tiered here: %s, or add --accept %[1]s", t.Name, anewRemedy)
+			return rejectf("%s is tiered here: %s, or add %s", t.Name, anewRemedy, suggest.Command("--accept %s", t.Name).Bare())
 		}
 		if err := checkTruncations(t, saveTo); err != nil {
 			return err

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // A switch makes topics writable. It is a promotion or a failover, and has two halves:
@@ -116,7 +116,7 @@ func checkPromotable(t mirrorapi.Topic, isPaused bool, o SwitchOptions) error {
 		return rejectf("the mirror is paused: use `barnabas mirror resume`")
 	case t.StaleKeys != "" && !mirrorapi.Matches(o.Accept, t.Name):
 		return rejectf("%s may have keys that the source has deleted (%s): raise that setting at the source and use "+
-			"`barnabas mirror undo`, or add --accept %[1]s", t.Name, t.StaleKeys)
+			"`barnabas mirror undo`, or add %s", t.Name, t.StaleKeys, suggest.Command("--accept %s", t.Name).Bare())
 	}
 	return nil
 }

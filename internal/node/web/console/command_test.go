@@ -21,7 +21,7 @@ func TestNamesAndLinksAddNoOptionsToCommands(t *testing.T) {
 		"/topics/--help":                              "barnabas topic describe -- --help",
 		"/topics/--help/records/0/0":                  "barnabas consume -p 0 --offset 0 -n 1 -- --help",
 		"/topics/--help/write?value=v":                "barnabas produce -- --help v",
-		"/topics/t/write?value=--help&key=k":          "barnabas produce --key k -- t --help",
+		"/topics/t/write?value=--help&key=k":          "barnabas produce t --key k -- --help",
 		"/security/explain?principal=--help:a&name=t": "barnabas acl explain -- --help:a Read topic:t",
 	} {
 		alice.get(path)

@@ -44,7 +44,7 @@ func TestCommandsAndFormsMeanWhatWasEntered(t *testing.T) {
 		{"a failed plan is no other reset", "/group/reset", []string{"id", "g", "do", "execute", "move", "t/7/3"}, `role="alert"`, "--to-earliest --execute"},
 		{"browsers drop the first line end of a textarea", "/topics/t/write?value=%0Av", nil, ">\n\nv</textarea>", ""},
 		{"spaces around the equals sign", "/topics/t/settings", []string{"set", "retention.ms = 5", "do", "command"}, "-c retention.ms=5", ""},
-		{"a setting is no option", "/brokers/all/settings", []string{"reset", "--help", "do", "command"}, "config delete -- cluster --help", ""},
+		{"a setting is no option", "/brokers/all/settings", []string{"reset", "--help", "do", "command"}, "config delete cluster -- --help", ""},
 		{"records before an offset", "/topics/t/records?partition=0&from=before&at=2", nil, "--offset 0 -n 2", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
