@@ -324,7 +324,7 @@ func TestTopicThatIsCopiedAnewLosesItsCopiedPermissions(t *testing.T) {
 func TestPlanQuotesPrincipalsAndNamesHosts(t *testing.T) {
 	source, target := startWithPermissions(t, "User:o'neil")
 	source.revoke("User:o'neil")
-	target.awaitPrinted("mirror failover m", `--restore-writes 'User:o'\''neil' gives it back`)
+	target.awaitPrinted("mirror failover m", "--restore-writes ... (no command is suggested, because a value in it contains a quote or a backslash) gives it back")
 	contains(t, target.run("mirror promote m"), "from User:o'neil at all hosts")
 }
 
