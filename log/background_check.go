@@ -46,6 +46,9 @@ func (m *Manager) SetCheckRate(bytesPerSecond int64) {
 	}
 }
 
+// CheckRate returns the last value of SetCheckRate.
+func (m *Manager) CheckRate() int64 { return m.checkRate.Load() }
+
 // backgroundCheck is the state of the goroutine that checks the logs.
 type backgroundCheck struct {
 	manager *Manager
@@ -68,6 +71,10 @@ func (m *Manager) runCheck(ctx context.Context) {
 	defer c.save()
 	var owedBytes float64 // read, and not yet paid for by a pause
 	for saved := time.Now(); ctx.Err() == nil; {
+		select {
+		case <-m.checkRateChanged: // the next line sees that change, so it must not end the pause below
+		default:
+		}
 		rate, began := m.checkRate.Load(), time.Now()
 		if rate <= 0 {
 			_ = pace.SleepUnlessWoken(ctx, Forever, m.checkRateChanged) // the loop checks ctx

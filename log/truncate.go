@@ -96,7 +96,8 @@ func (l *Log) truncateLocked(offset int64) error {
 	if err != nil {
 		return err
 	}
-	t := &truncation{log: l, offset: offset, size: size, producers: producers, removed: segments[keep:], kept: segments[keep-1], committed: offset < l.HighWatermark()}
+	t := &truncation{log: l, offset: offset, size: size, producers: producers, removed: segments[keep:], kept: segments[keep-1],
+		committed: offset < l.HighWatermark()}
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
 	// The segment that is truncated must be synced again, as a whole.

@@ -54,8 +54,9 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 	}
 	inForce := func() string {
 		o := s.logs.Cleaner().Options()
-		return fmt.Sprintf("%+v %d %d %d %g %v %d %d", *s.logs.Get(protocol.TopicPartition{Topic: "t"}).Config(),
-			o.Threads, o.DedupeBufferSize, o.IOBufferSize, o.MaxBytesPerSecond, o.Backoff, s.producerState.ExpirationMs.Load(), s.logs.FlushThreads())
+		return fmt.Sprintf("%+v %d %d %d %g %v %d %d %d", *s.logs.Get(protocol.TopicPartition{Topic: "t"}).Config(),
+			o.Threads, o.DedupeBufferSize, o.IOBufferSize, o.MaxBytesPerSecond, o.Backoff, s.producerState.ExpirationMs.Load(), s.logs.FlushThreads(),
+			s.logs.CheckRate())
 	}
 	read := func() string {
 		c := s.broker.Config()

@@ -20,8 +20,8 @@ func explain(d *damage, s *scene, tp protocol.TopicPartition, verdict string, ap
 	return ""
 }
 
-const stops = "neither broker reads old segments at a start. Where the damage begins ours returns CORRUPT_MESSAGE, or with the batch whose checksum does not " +
-	"match, and readers come no further by themselves. Apache goes on with what it finds behind, and leaves out what is lost without a word"
+const stops = "neither broker reads old segments at a start. Where the damage begins ours serves no batch, " +
+	"and readers come no further by themselves. Apache goes on with what it finds behind, and leaves out what is lost without a word"
 
 const endByIndex = "after a clean stop Apache looks for the end of the log behind the last entry of the active segment's offset index. Where the entry is " +
 	"wrong, or the file ends before it, it takes the first offset of the segment for the end, and writes over what is there. Ours finds the end in the file"
