@@ -60,6 +60,7 @@ func (b *Broker) topicSettings(image *metadata.Image) func(topic string) replica
 		if t := image.Topic(topic); t.IsMirror() {
 			logConfig = b.mirrorLogConfig(*logConfig, t.Mirror, values)
 		}
-		return replication.TopicSettings{Log: logConfig, MinInSyncReplicas: b.Config().TopicMinInsyncReplicas(values)}
+		return replication.TopicSettings{Log: logConfig, MinInSyncReplicas: b.Config().TopicMinInsyncReplicas(values),
+			HasForeignEligible: image.Feature(metadata.EligibleReplicasFeature) > 0 && b.opts.Store.Supports(metadata.Levels) != nil}
 	}
 }

@@ -139,8 +139,10 @@ func environment() []string {
 }
 
 func (b *Broker) loadConfig() error {
-	// As an override, the value would appear on each topic as a setting that is not the default, which no topic of Apache Kafka has.
-	defaults := map[string]string{"barnabas.durable": "off"}
+	// A test broker stands in for Apache Kafka, so it has that program's defaults where ours are safer. As overrides, the values would
+	// appear as settings that are not the default, which they are not on Apache Kafka.
+	defaults := map[string]string{"barnabas.durable": "off", "default.replication.factor": "1", "min.insync.replicas": "1",
+		"offsets.retention.minutes": "10080"}
 	c, err := config.Load(config.Options{Overrides: b.options, Defaults: defaults, Environ: environment(), SecureListeners: true})
 	if err != nil {
 		return fmt.Errorf("configuration of the broker: %w", err)

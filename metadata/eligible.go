@@ -70,6 +70,25 @@ type ReplicaLog struct {
 	End       LogEnd
 }
 
+// RequiredInSync returns how many replicas of a partition must be in sync for a commit. That is minISR, the value of
+// min.insync.replicas, but at most the number of replicas.
+//
+// The replicas that a reassignment adds begin empty, so they count only once they are all in sync. Otherwise a partition with one
+// replica and min.insync.replicas=2 would reject writes for as long as it is copied.
+func RequiredInSync(minISR int, replicas, adding, isr []int32) int {
+	added, areInSync := 0, true
+	for _, id := range adding {
+		if slices.Contains(replicas, id) {
+			added++
+			areInSync = areInSync && slices.Contains(isr, id)
+		}
+	}
+	if areInSync {
+		return min(minISR, len(replicas))
+	}
+	return min(minISR, max(1, len(replicas)-added))
+}
+
 // staticMinISRFeature is never finalized. A registration carries a setting in it, because earlier versions of this program and
 // Apache Kafka's controllers store features that they do not know.
 const staticMinISRFeature = "barnabas.static.min.insync.replicas"

@@ -54,6 +54,8 @@ type Command struct {
 type TopicSettings struct {
 	Log               *log.Config
 	MinInSyncReplicas int // min.insync.replicas
+	// HasForeignEligible is true if controllers of Apache Kafka keep eligible leader replicas; see Role.requiredInSync.
+	HasForeignEligible bool
 }
 
 // CommandsFor converts the metadata package's replica commands into Commands for the broker brokerID.

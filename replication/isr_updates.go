@@ -262,5 +262,8 @@ func (p *Partition) adoptISR(state *metadata.Partition) {
 		return // a command has already delivered this state, or one with a new leader epoch is on its way
 	}
 	role.PartitionEpoch, role.ISR, role.Replicas = state.PartitionEpoch, state.ISR, state.Replicas
+	// The response does not say whether a reassignment has ended, so Adding may be out of date. The minimum therefore falls only by a
+	// command. Otherwise the leader could commit with fewer replicas than the controller relies on.
+	role.MinISR = min(max(role.MinISR, role.requiredInSync()), len(role.Replicas))
 	_ = p.setRole(&role) // the leader epoch is the same, so there is nothing that can fail
 }

@@ -102,7 +102,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 		if c.Action == BecomeLeader && p.Role().Leader != p.brokerID {
 			m.endRecopy(p)
 		}
-		if err := p.applyRole(c, settings.MinInSyncReplicas); err != nil {
+		if err := p.applyRole(c, settings); err != nil {
 			if isTemporary(err) {
 				m.unready[p] = wasInSyncReplica(c, m.opts.BrokerID)
 			}

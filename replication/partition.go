@@ -108,9 +108,12 @@ type Role struct {
 	Replicas        []int32
 	Adding          []int32 // the members of Replicas that a reassignment is adding
 	ISR             []int32
-	MinISR          int // min.insync.replicas, at most the number of replicas
+	MinISR          int // how many replicas must be in sync for a commit; see requiredInSync
 	Mirror          metadata.ReplicaMirror
 	DeletionMarkers []metadata.DeletionMarker
+
+	minInSyncReplicas  int // see TopicSettings
+	hasForeignEligible bool
 }
 
 // Assigned returns how many replicas the partition should have. It does not count those that a reassignment is adding.

@@ -13,11 +13,13 @@ import (
 // applyRole applies the role in a command. It ignores a command with an older partition epoch in the same leader epoch: the
 // response to an ISR proposal may have delivered a newer state first. The caller has rejected commands with an older leader
 // epoch.
-func (p *Partition) applyRole(c *Command, minInSyncReplicas int) error {
+func (p *Partition) applyRole(c *Command, settings *TopicSettings) error {
 	role := &Role{
 		Leader: c.Leader, LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch, Mirror: c.Mirror, DeletionMarkers: c.DeletionMarkers,
-		Replicas: c.Replicas, Adding: c.Adding, ISR: c.ISR, MinISR: min(minInSyncReplicas, len(c.Replicas)),
+		Replicas: c.Replicas, Adding: c.Adding, ISR: c.ISR,
+		minInSyncReplicas: settings.MinInSyncReplicas, hasForeignEligible: settings.HasForeignEligible,
 	}
+	role.MinISR = role.requiredInSync()
 	if c.Action == BecomeLeader {
 		role.Leader = p.brokerID
 	}
@@ -33,9 +35,22 @@ func (p *Partition) setMinInSyncReplicas(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	role := *p.role.Load()
-	role.MinISR = min(n, len(role.Replicas))
+	role.minInSyncReplicas = n
+	role.MinISR = role.requiredInSync()
 	p.role.Store(&role)
-	p.stepLeader(role.LeaderEpoch, event{kind: minInSyncChanged, minInSync: n}, 0)
+	p.stepLeader(role.LeaderEpoch, event{kind: minInSyncChanged, minInSync: role.MinISR}, 0)
+}
+
+// requiredInSync returns the value for MinISR.
+//
+// Apache Kafka's controllers count the replicas that a reassignment adds from the start. If one of them joins the ISR and leaves it
+// again, they may keep it as an eligible leader, because they believe that nothing is committed without it. So under those controllers
+// we count such replicas too. A move of a single replica is the exception: it is complete as soon as the new one joins.
+func (r *Role) requiredInSync() int {
+	if r.hasForeignEligible && len(r.Replicas) > 2 {
+		return min(r.minInSyncReplicas, len(r.Replicas))
+	}
+	return metadata.RequiredInSync(r.minInSyncReplicas, r.Replicas, r.Adding, r.ISR)
 }
 
 // setRole applies a new role, with p.mu held.
@@ -47,6 +62,9 @@ func (p *Partition) setRole(role *Role) error {
 	}
 	p.role.Store(role)
 	p.stepLeader(role.LeaderEpoch, role.event(p.manager.opts.Now()), 0)
+	if role.MinISR != before.MinISR { // the leader ignores the event above if a response has already brought its partition epoch
+		p.stepLeader(role.LeaderEpoch, event{kind: minInSyncChanged, minInSync: role.MinISR}, 0)
+	}
 	if !slices.Contains(role.ISR, p.brokerID) {
 		// Consumers that wait at a follower outside the ISR may have to return to the leader. The next tick would wake them too,
 		// but a broker that is shutting down may not reach that tick.

@@ -83,6 +83,7 @@ func (n *Node) registration() metadata.BrokerRegistration {
 		PreviousEpoch: -1, Fenced: n.opts.Clustered && !n.IsDirected(), Logs: n.replicaLogs(),
 	}
 	r.Features = append(slices.Clone(n.opts.Features), metadata.StaticMinISRRange(n.Config().StaticMinInsyncReplicas()))
+	r.Features = append(r.Features, n.Config().ReplicaDefaults().Ranges()...)
 	r.Features = append(r.Features, metadata.DirRanges(n.Config().Broker().LogDirs, n.Config().StaticCordonedDirs())...)
 	r.Features = append(r.Features, protection.Feature(n.Config()))
 	if n.opts.Clustered {

@@ -96,6 +96,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 			fmt.Fprintln(e.Stderr, "barnabas: warning: cannot determine which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
 		}
 		warnOfUncopyablePartitions(s, e.Stderr, moves)
+		warnOfNoSpareReplica(s, e.Stderr, moves)
 		rejection := checkDiskSpace(s, moves, room)
 		if m.execute && rejection != nil {
 			return rejection
@@ -307,4 +308,18 @@ func checkDiskSpace(s *ops.State, moves []ops.Move, room map[int32]int64) error 
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// warnOfNoSpareReplica warns of the partitions that lose replicas, and then need all the remaining ones for writes with acks=all.
+func warnOfNoSpareReplica(s *ops.State, w io.Writer, moves []ops.Move) {
+	var tight ops.PartitionTally
+	for _, move := range moves {
+		p, _ := s.Find(move.Topic, move.Partition)
+		if left := len(move.To); left > 1 && left < len(p.Replicas) && left <= p.MinISR {
+			tight.Add(p)
+		}
+	}
+	for _, line := range tight.AppendLine(nil, "unless you lower min.insync.replicas, these partitions will reject writes while one of their brokers is down") {
+		fmt.Fprintln(w, "barnabas: warning: "+session.EscapeControls(line))
+	}
 }

@@ -81,6 +81,13 @@ func (c *Config) IsSet(name string) bool {
 	return ok && s.Source != kmsg.ConfigSourceDefaultConfig
 }
 
+// IsChosen reports whether the key is set, or has a value in [Options.Defaults]. For a few keys, Barnabas has a safer rule than
+// Apache Kafka's default. Such a rule applies only if this is false.
+func (c *Config) IsChosen(name string) bool {
+	_, isReplaced := c.source.Defaults[name]
+	return isReplaced || c.IsSet(name)
+}
+
 func (c *Config) lookup(name string) (Setting, bool) {
 	if v, ok := c.perBroker[name]; ok {
 		return Setting{Name: name, Value: v, Source: kmsg.ConfigSourceDynamicBrokerConfig}, true

@@ -107,6 +107,17 @@ func (c *Config) StaticMinInsyncReplicas() int {
 	return n
 }
 
+// ReplicaDefaults returns what the configuration chooses for new topics, without the dynamic settings.
+func (c *Config) ReplicaDefaults() metadata.ReplicaDefaults {
+	static := *c
+	static.perBroker, static.clusterDefault = nil, nil
+	d := metadata.ReplicaDefaults{HasMinISR: static.IsChosen("min.insync.replicas")}
+	if static.IsChosen("default.replication.factor") {
+		d.Factor = c.broker.Topics.DefaultReplicationFactor
+	}
+	return d
+}
+
 // TopicDurability is barnabas.durable of a topic.
 func (c *Config) TopicDurability(overrides map[string]string) log.Durability {
 	return durabilities[topicView{c, overrides}.text("barnabas.durable")]

@@ -52,6 +52,9 @@ func (n *Node) growTopic(ctx context.Context, t admin.GrowingTopic) error {
 	}
 	replicas := len(moves[0].To)
 	minISR, _ := strconv.Atoi(image.Config(metadata.TopicResource, t.Name)[minISRKey])
+	if t.MinISR == 0 && minISR == 0 && t.Replicas >= 3 && !n.broker.Config().IsChosen(minISRKey) {
+		t.MinISR = 2 // the controller would have given it this value if all brokers had been there at its creation
+	}
 	raisesMinISR := replicas == t.Replicas && minISR < t.MinISR
 	change := audit.Change{Resource: "Topic:" + t.Name, What: fmt.Sprintf("grow to %d replicas", replicas)}
 	if raisesMinISR {

@@ -222,6 +222,8 @@ func (n *Node) controllerOptions() controller.Options {
 	return controller.Options{
 		DefaultPartitions:        b.Topics.NumPartitions,
 		DefaultReplicationFactor: b.Topics.DefaultReplicationFactor,
+		ChoosesReplicas:          !n.opts.Config.IsChosen("default.replication.factor"),
+		ChoosesMinISR:            !n.opts.Config.IsChosen("min.insync.replicas"),
 		SessionTimeout:           b.Metadata.BrokerSessionTimeout,
 		KeepsSlowBrokers:         !b.Replication.DemoteSlowBrokers,
 		ReadsFromFollowers:       b.Replication.IsRackAware(),

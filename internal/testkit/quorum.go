@@ -10,7 +10,8 @@ import (
 // not fit, because their nodes differ or start one by one.
 //
 // roles is the value of process.roles, and voters has the controller addresses of the nodes 1, 2 and so on. A broker listens
-// on a free port of loopback. The settings in more replace those with the same key.
+// on a free port of loopback. New topics get Apache Kafka's defaults, as on a test broker. The settings in more replace those with
+// the same key.
 func QuorumNode(id int, roles string, voters []string, more ...string) []string {
 	var entries, listeners []string
 	for i, address := range voters {
@@ -28,6 +29,8 @@ func QuorumNode(id int, roles string, voters []string, more ...string) []string 
 		"listeners=" + strings.Join(listeners, ","),
 		"controller.listener.names=CONTROLLER",
 		"controller.quorum.voters=" + strings.Join(entries, ","),
+		"default.replication.factor=1",
+		"min.insync.replicas=1",
 	}
 	for _, setting := range more {
 		key, _, _ := strings.Cut(setting, "=")

@@ -157,6 +157,21 @@ func (b *commandBudget) admitReplicas(more map[int32]int, percent int64) error {
 	if b.budget == 0 {
 		return nil
 	}
+	if err := b.checkReplicas(more, percent); err != nil {
+		return err
+	}
+	for broker, count := range more {
+		b.replicasAdded[broker] += count
+	}
+	return nil
+}
+
+// hasRoomFor reports whether admitPartitions would accept new partitions. It counts nothing.
+func (b *commandBudget) hasRoomFor(partitions []*metadata.Partition) bool {
+	return b.budget == 0 || b.checkReplicas(replicasByBroker(partitions), newReplicasPercent) == nil
+}
+
+func (b *commandBudget) checkReplicas(more map[int32]int, percent int64) error {
 	for _, broker := range b.image.Brokers() {
 		if more[broker.ID] == 0 {
 			continue
@@ -171,21 +186,22 @@ func (b *commandBudget) admitReplicas(more map[int32]int, percent int64) error {
 				"Delete topics, add brokers, or give the broker more memory (%s).", broker.ID, count, most, metadata.BudgetKey)
 		}
 	}
-	for broker, count := range more {
-		b.replicasAdded[broker] += count
-	}
 	return nil
 }
 
-// admitPartitions checks the replicas of new partitions. It counts them together with a size that has passed check.
-func (b *commandBudget) admitPartitions(topic string, size metadata.Size, partitions []*metadata.Partition) error {
+func replicasByBroker(partitions []*metadata.Partition) map[int32]int {
 	replicas := map[int32]int{}
 	for _, p := range partitions {
 		for _, broker := range p.Replicas {
 			replicas[broker]++
 		}
 	}
-	if err := b.admitReplicas(replicas, newReplicasPercent); err != nil {
+	return replicas
+}
+
+// admitPartitions checks the replicas of new partitions. It counts them together with a size that has passed check.
+func (b *commandBudget) admitPartitions(topic string, size metadata.Size, partitions []*metadata.Partition) error {
+	if err := b.admitReplicas(replicasByBroker(partitions), newReplicasPercent); err != nil {
 		return err
 	}
 	b.count(topicResource(topic), size)

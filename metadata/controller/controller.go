@@ -16,6 +16,9 @@ import (
 type Options struct {
 	DefaultPartitions        int32 // num.partitions; 1
 	DefaultReplicationFactor int16 // default.replication.factor; 1
+	// ChoosesReplicas and ChoosesMinISR are true if this node's configuration leaves default.replication.factor or
+	// min.insync.replicas to the controller; see new_topic_replicas.go.
+	ChoosesReplicas, ChoosesMinISR bool
 	// MaxPartitionsPerCommand limits the number of partitions that one command may create; 200,000. (Apache Kafka's limit
 	// is 10,000 records.)
 	MaxPartitionsPerCommand int

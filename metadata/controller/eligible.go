@@ -63,7 +63,7 @@ func minISROf(m *metadata.Image, topic string, broker *metadata.Broker) int {
 	return max(1, n)
 }
 
-// leaderMinISR returns the minimum that the leader of a partition uses, at most the number of replicas. Without a leader, the
+// leaderMinISR returns the minimum that the leader of a partition uses; see [metadata.RequiredInSync]. Without a leader, the
 // replica that the partition waits for counts as one.
 func leaderMinISR(m *metadata.Image, topic string, p *metadata.Partition) int {
 	if len(p.ISR) == 0 {
@@ -73,7 +73,7 @@ func leaderMinISR(m *metadata.Image, topic string, p *metadata.Partition) int {
 	if leader == metadata.NoLeader {
 		leader = p.ISR[0]
 	}
-	return min(len(p.Replicas), minISROf(m, topic, m.Broker(leader)))
+	return metadata.RequiredInSync(minISROf(m, topic, m.Broker(leader)), p.Replicas, p.Adding, p.ISR)
 }
 
 // isBelowMinISR reports whether a partition commits no records.

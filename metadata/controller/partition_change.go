@@ -118,7 +118,9 @@ func (b *partitionChange) isTargetReady(isr, replicas []int32) bool {
 		return true
 	}
 	isReplaced := containsAll(isr, b.adding) && len(b.adding) >= len(b.removing)
-	return isReplaced && len(isr) >= leaderMinISR(b.image, b.topic, b.partition)
+	target := *b.partition // the minimum can rise when the added replicas count
+	target.Adding = nil
+	return isReplaced && len(isr) >= leaderMinISR(b.image, b.topic, &target)
 }
 
 // completeReassignment drops the replicas being removed once the target is ready.

@@ -67,6 +67,8 @@ type topicMaker struct {
 	tenants *tenant.Checker
 	budget  *commandBudget
 
+	defaults *metadata.ReplicaDefaults // see brokerDefaults; nil until it is needed
+
 	isOnDemand bool // see metadata.CreateTopics
 }
 
@@ -105,15 +107,11 @@ func (k *topicMaker) create(t *metadata.NewTopic, result *metadata.CreateTopicRe
 	if isEncrypted && k.m.OperatorKey() == "" {
 		return nil, metadata.ErrNoKey
 	}
-	var partitions []*metadata.Partition
-	if len(t.Assignments) > 0 {
-		partitions, err = k.createAssigned(t, configs)
-	} else {
-		partitions, err = k.createPlaced(t, configs)
-	}
+	plan, err := k.plan(*t, configs)
 	if err != nil {
 		return nil, err
 	}
+	partitions, configs := plan.partitions, plan.configs
 	k.room -= len(partitions)
 	if k.needsBudget(t.Name) {
 		if err := k.budget.admitPartitions(t.Name, newTopicSize(t.Name, len(partitions), configs), partitions); err != nil {
@@ -236,9 +234,6 @@ func (k *topicMaker) createPlaced(t *metadata.NewTopic, configs map[string]strin
 	count, replicationFactor := t.Partitions, t.ReplicationFactor
 	if count == -1 {
 		count = k.c.opts.DefaultPartitions
-	}
-	if replicationFactor == -1 {
-		replicationFactor = k.c.opts.DefaultReplicationFactor
 	}
 	// The rules come before the placement, whose work k.room bounds only for topics that are created.
 	if err := k.checkLimits(t.Name, int(count), int(replicationFactor), configs); err != nil {

@@ -51,6 +51,7 @@ const (
 	KindMemory          Kind = "memory"
 	KindOpenZnodes      Kind = "znodes"
 	KindPlacement       Kind = "placement"
+	KindFewReplicas     Kind = "few-replicas"
 	KindSoleCopy        Kind = "sole-copy"
 	KindClientRacks     Kind = "client-racks"
 	KindFounder         Kind = "founder"
@@ -243,6 +244,9 @@ var table = []Row{
 		Guide:   "guides/run-on-zookeeper.md#protect-the-znodes-of-an-existing-cluster"},
 	{Kind: KindPlacement, Severity: Notice, LogAfter: restartTime,
 		Meaning: "The loss of one rack or machine would stop writes."},
+	{Kind: KindFewReplicas, Severity: Notice, NeedsAllBrokers: true, LogAfter: restartTime,
+		Meaning: "Topics have one replica in a cluster of several brokers, or need each of their two replicas for writes.",
+		Guide:   "guides/cluster.md#replicas-of-new-topics"},
 	{Kind: KindClientRacks, Severity: Notice, LogAfter: restartTime,
 		Meaning: "`barnabas.client.racks` names a rack that no broker has, or another setting keeps its consumers at the leaders.",
 		Guide:   "guides/zones.md#read-in-the-same-zone"},

@@ -279,6 +279,9 @@ func (c *Cluster) readPartitions(ctx context.Context, newest kmsg.Requestor, s *
 				out.Moving, out.Replicas, out.Origin = true, target.target, target.origin
 			}
 			out.MinISR = min(minISR[*t.Topic], len(out.Replicas))
+			if out.Moving { // the replicas that are being added do not count yet
+				out.MinISR = min(minISR[*t.Topic], len(out.Origin))
+			}
 			s.Partitions = append(s.Partitions, out)
 		}
 	}

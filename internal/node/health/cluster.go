@@ -26,7 +26,8 @@ func (w *Watch) checkMetadataImage(now time.Time) []incident.Incident {
 	if w.healthyImage.Load() == image {
 		return nil
 	}
-	found := slices.Concat(findMetadataProblems(image, w.lastStarts(), now), findTopicsWithoutKey(image), w.findUnderMinISR(image))
+	found := slices.Concat(findMetadataProblems(image, w.lastStarts(), now), findTopicsWithoutKey(image), w.findUnderMinISR(image),
+		w.findFewReplicas(image))
 	if len(found) == 0 {
 		w.healthyImage.Store(image)
 	}
@@ -126,7 +127,7 @@ func (w *Watch) findUnderMinISR(image *metadata.Image) []incident.Incident {
 	for t := range image.Topics() {
 		for i, p := range t.Partitions {
 			lacksReplica := p.Leader != metadata.NoLeader && len(p.ISR) < len(p.Replicas)
-			if !lacksReplica || len(p.ISR) >= w.MinISR(t.Name) {
+			if !lacksReplica || len(p.ISR) >= metadata.RequiredInSync(w.MinISR(t.Name), p.Replicas, p.Adding, p.ISR) {
 				continue
 			}
 			count++

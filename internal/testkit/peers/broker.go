@@ -235,6 +235,11 @@ func (b *Broker) prepareBarnabas() error {
 	config["listeners"] = "PLAINTEXT://" + b.Addr
 	config["advertised.listeners"] = "PLAINTEXT://" + b.Addr
 	config["node.id"] = "1"
+	// In a cluster, Barnabas stands in for Apache Kafka or is compared with it, so new topics get the same replicas as there. A test of
+	// our own defaults names the two keys in Unset.
+	if o := b.Options.Config; o["zookeeper.connect"]+o["controller.quorum.voters"]+o["controller.quorum.bootstrap.servers"] != "" {
+		config["default.replication.factor"], config["min.insync.replicas"] = "1", "1"
+	}
 	b.addSASL(config)
 	b.applyOptions(config)
 	path := filepath.Join(b.Options.Dir, "server.properties")

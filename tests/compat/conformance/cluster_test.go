@@ -27,10 +27,10 @@ func startCluster(opts options, kind peers.Kind, dir string) (_ *target, stop fu
 	}
 	config := opts.settings()
 	maps.Copy(config, map[string]string{"offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3",
-		"share.coordinator.state.topic.replication.factor": "3"})
+		"share.coordinator.state.topic.replication.factor": "3", "default.replication.factor": "1"})
 	isClosed := opts.closed && !kind.IsApache()
 	c, err := cluster.New(cluster.Options{Dir: dir, Brokers: clusterNodes, Kinds: []peers.Kind{kind}, Config: config, JVM: jvmOptions,
-		Configure: keepAdminListener, ZooKeeper: isClosed, ZooKeeperServers: 3, Closed: isClosed})
+		Configure: keepDefaults, ZooKeeper: isClosed, ZooKeeperServers: 3, Closed: isClosed})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -52,9 +52,13 @@ func startCluster(opts options, kind peers.Kind, dir string) (_ *target, stop fu
 	return t, c.Close, t.warmUp()
 }
 
-// keepAdminListener leaves the administration port at its default, so that the compared brokers have the same settings.
-func keepAdminListener(_ *cluster.Node, options *peers.BrokerOptions) error {
+// replicaDefaults are the keys that the harness sets only for Barnabas. The scripts would see that they come from its file.
+var replicaDefaults = []string{"default.replication.factor", "min.insync.replicas"}
+
+// keepDefaults leaves out the settings that only Barnabas would get, so that the compared brokers have the same settings.
+func keepDefaults(_ *cluster.Node, options *peers.BrokerOptions) error {
 	delete(options.Config, "barnabas.admin.listener")
+	options.Unset = append(options.Unset, replicaDefaults...)
 	return nil
 }
 
@@ -73,6 +77,14 @@ func makeInternalTopics(addr string) error {
 	})
 	if err != nil {
 		return err
+	}
+	// Apache Kafka 4 stores this value by itself. Without it, Barnabas would give 2 to a topic with three replicas.
+	altered, err := kadm.NewClient(client).AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("1")}})
+	if err != nil {
+		return err
+	}
+	if altered[0].Err != nil {
+		return altered[0].Err
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = 30_000

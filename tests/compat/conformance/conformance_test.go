@@ -203,6 +203,7 @@ func start(cache *peers.Cache, opts options, kind peers.Kind, dir string) (*targ
 		maps.Copy(options.Config, tiering)
 		options.Config["remote.fetch.max.wait.ms"] = "8000" // on a busy machine, a fetch would else be empty
 	}
+	options.Unset = append(options.Unset, replicaDefaults...)
 	b, err := cache.StartBroker(kind, options)
 	if err != nil {
 		return nil, nil, err

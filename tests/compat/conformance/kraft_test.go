@@ -16,7 +16,7 @@ func startUnderController(opts options, kind peers.Kind, dir string) (_ *target,
 	}
 	c, err := cluster.New(cluster.Options{Dir: dir, Brokers: 1, Kinds: []peers.Kind{kind},
 		Controllers: 1, ControllerKind: opts.peers[0], ControllerID: 100, Config: opts.settings(), JVM: jvmOptions,
-		Configure: keepAdminListener})
+		Configure: keepDefaults})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -47,6 +47,9 @@ public final class Node {
         id = Integer.parseInt(this.props.get("node.id"));
         broker = this.props.get("process.roles").contains("broker");
         this.props.put("barnabas.admin.listener", "");
+        // Apache's tests rely on Apache's defaults.
+        this.props.putIfAbsent("default.replication.factor", "1");
+        this.props.putIfAbsent("min.insync.replicas", "1");
         replaceJavaClasses();
         if (broker) {
             this.props.merge("listeners", OWN + "://localhost:0", (a, b) -> a + "," + b);
