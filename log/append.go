@@ -122,6 +122,7 @@ func (l *Log) noteEpochLocked(epoch int32, offset int64) error {
 
 // commitProducerStateLocked applies the batches that were just written to the producer state. They were prepared before the write.
 func (l *Log) commitProducerStateLocked(producers *producer.StateManager, endOffset int64) error {
+	producers.NoteArrival(l.manager.opts.Now)
 	if err := producers.Commit(endOffset, (*activeTxnAppender)(l)); err != nil {
 		return err
 	}

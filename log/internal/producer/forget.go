@@ -47,7 +47,7 @@ func (t *producerTable) risk(p *producer, now Time) Risk {
 	switch {
 	case p.txnFirstOffset >= 0:
 		return InTxn
-	case p.quietSince > 0 && now.Monotonic-p.quietSince >= RetryWindow:
+	case p.quietSince > 0 && now.Monotonic-time.Duration(p.quietSince)*time.Second >= RetryWindow:
 		return Idle
 	case t.isOldHistory(p, now.ExpiredMs):
 		return Expired
@@ -74,7 +74,7 @@ func (m *StateManager) SetOwner(producerID int64, owner Owner) {
 // TakeCensus counts the producers by risk, and adds the number for each owner to byOwner.
 //
 // The census also measures how long a producer has been idle: from the first census after its last write, or after it was loaded.
-// So the idle time is never overestimated, and an append need not read a clock. Record timestamps, which clients choose, never
+// So the idle time is never overestimated, even if the wall clock jumps. Record timestamps, which clients choose, never
 // make a producer Idle.
 func (m *StateManager) TakeCensus(now Time, byOwner map[Owner]int) (census Census) {
 	if m.table == nil {
@@ -82,7 +82,7 @@ func (m *StateManager) TakeCensus(now Time, byOwner map[Owner]int) (census Censu
 	}
 	for _, p := range m.table.producers {
 		if p.quietSince == 0 {
-			p.quietSince = now.Monotonic
+			p.quietSince = seconds((now.Monotonic + time.Second - 1) / time.Second)
 		}
 		census[m.table.risk(p, now)]++
 		byOwner[p.owner]++

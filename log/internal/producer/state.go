@@ -151,10 +151,14 @@ func IsLaterSequence(sequence, other int32) bool {
 	return ahead > 0 && ahead < 1<<30
 }
 
+// seconds is a time that takes half the memory of a time.Duration.
+type seconds uint32
+
 // producer is the state of one producer id: 160 bytes, one allocation.
 type producer struct {
 	owner            Owner
-	quietSince       time.Duration // time of the first census after its last write; 0 until that census
+	quietSince       seconds // Time.Monotonic of the first census after its last write, rounded up; 0 until that census
+	arrivedAt        seconds // when its last batch was appended, since 1970; 0 if it was loaded from the disk
 	lastTimestamp    int64
 	txnFirstOffset   int64 // first offset of the producer's open transaction, or -1
 	coordinatorEpoch int32 // -1 if no marker was seen
@@ -214,7 +218,7 @@ func (p *producer) setEpoch(epoch int16) {
 
 // update applies the changes of an append, which were collected in next.
 func (p *producer) update(next *producer) {
-	p.owner, p.quietSince = next.owner, 0
+	p.owner, p.quietSince, p.arrivedAt = next.owner, 0, next.arrivedAt
 	p.setEpoch(next.epoch)
 	for i := range int(next.batchCount) {
 		p.addBatch(next.batch(i))
@@ -463,6 +467,17 @@ func (m *StateManager) prepareMarker(origin Origin, h *protocol.RecordBatch, mar
 	return nil
 }
 
+// NoteArrival notes when the prepared batches have arrived. It calls now only if there are any.
+func (m *StateManager) NoteArrival(now func() time.Time) {
+	if m.table == nil || len(m.table.pending) == 0 {
+		return
+	}
+	arrivedAt := seconds(now().Unix())
+	for i := range m.table.pending {
+		m.table.pending[i].next.arrivedAt = arrivedAt
+	}
+}
+
 // Commit applies the prepared changes. endOffset is one past the last offset of the append. If the append aborts transactions, Commit
 // passes each of them to the appender `aborted`, which may be nil. If the appender fails, Commit still applies all changes, and returns the
 // error.
@@ -604,13 +619,24 @@ func (m *StateManager) OnLogStart(logStartOffset int64) {
 
 // RemoveExpired forgets the producers that have not written for producer.id.expiration.ms
 // and have no open transaction, and returns how many.
+//
+// The time counts from the later of a producer's last timestamp and the arrival of its last batch. Clients choose the timestamps, and
+// those of a backfill are old. By them alone, we would forget a producer between a batch and its retry, and store the batch twice.
 func (m *StateManager) RemoveExpired(nowMs int64) int {
 	if m.table == nil {
 		return 0
 	}
 	before := len(m.table.producers)
+	expirationMs := m.config.ExpirationMs.Load()
 	for id, p := range m.table.producers {
-		if p.txnFirstOffset < 0 && nowMs-p.lastTimestamp >= m.config.ExpirationMs.Load() {
+		if p.txnFirstOffset >= 0 || nowMs-p.lastTimestamp < expirationMs {
+			continue
+		}
+		if p.arrivedAt == 0 {
+			// The arrival is not stored on the disk, and may have been just before the load. So the producer gets the time for a retry.
+			p.arrivedAt = seconds(max(0, nowMs-max(0, expirationMs-RetryWindow.Milliseconds())) / 1000)
+		}
+		if nowMs-int64(p.arrivedAt)*1000 >= expirationMs {
 			delete(m.table.producers, id)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/log/internal/logtest"
@@ -210,6 +211,26 @@ func TestProducersExpireUnlessInTransaction(t *testing.T) {
 	// The producer has been forgotten, so it may go on with any sequence number.
 	if got := r.append(OriginClient, dataBatch(3, 1, 0, 77, 1, false, 1000).AppendHeader(nil)); got != "ok 3" {
 		t.Error(got)
+	}
+}
+
+func TestProducerWithOldTimestampsExpiresByItsArrival(t *testing.T) {
+	const dayMs, nowMs = 86_400_000, 100 * 86_400_000
+	for name, tt := range map[string]struct {
+		isLoaded bool
+		keptMs   int64
+	}{"appended": {false, dayMs}, "loaded": {true, RetryWindow.Milliseconds()}} {
+		m := newProducerReplay(t).manager
+		if _, _, err := m.Prepare(OriginClient, dataBatch(0, 1, 0, 0, 1, false, nowMs-2*dayMs), nil); err != nil {
+			t.Fatal(err)
+		}
+		if !tt.isLoaded {
+			m.NoteArrival(func() time.Time { return time.UnixMilli(nowMs) })
+		}
+		m.Commit(1, nil)
+		if m.RemoveExpired(nowMs)+m.RemoveExpired(nowMs+tt.keptMs-1) != 0 || m.RemoveExpired(nowMs+tt.keptMs) != 1 {
+			t.Errorf("%s: the producer is not kept for %d ms", name, tt.keptMs)
+		}
 	}
 }
 
