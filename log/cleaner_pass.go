@@ -247,8 +247,9 @@ func eachBatch(b []byte, fn func(h *protocol.RecordBatch, batch []byte) error) (
 	return done, 0, nil
 }
 
-// maxMergedSize is half of what a segment can hold, because batches can grow when they are compressed again (KAFKA-20036).
-const maxMergedSize = 1 << 30
+// MaxCompactedSegmentSize is the size up to which a compacted log fills or merges its segments, whatever segment.bytes says. It is half
+// of what a segment can hold, because batches can grow when they are compressed again (KAFKA-20036). Compaction would then fail.
+const MaxCompactedSegmentSize = 1 << 30
 
 // groupSegments groups adjacent segments that fit into one segment, so that segments do not get smaller with each
 // pass.
@@ -261,7 +262,7 @@ func (p *cleanerPass) groupSegments(segments []CleanableSegment) [][]CleanableSe
 		for ; end < len(segments); end++ {
 			s := segments[end]
 			size, index, timeIndex = size+s.Size(), index+s.OffsetIndexSize(), timeIndex+s.TimeIndexSize()
-			if size > min(p.config.SegmentSize, maxMergedSize) || index > p.config.MaxIndexSize || timeIndex > p.config.MaxIndexSize {
+			if size > min(p.config.SegmentSize, MaxCompactedSegmentSize) || index > p.config.MaxIndexSize || timeIndex > p.config.MaxIndexSize {
 				break
 			}
 			// Offsets within a segment are 32 bits wide.

@@ -85,6 +85,9 @@ func (c *Config) topicLogConfig(overrides map[string]string) *log.Config {
 			cfg.SegmentSize = n
 		}
 	}
+	if cfg.Compact {
+		cfg.SegmentSize = min(cfg.SegmentSize, log.MaxCompactedSegmentSize)
+	}
 	if t.text("message.timestamp.type") == "LogAppendTime" {
 		cfg.TimestampType = protocol.LogAppendTime
 	}
