@@ -224,11 +224,15 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 		if err != nil {
 			return err
 		}
+		if kind == kmsg.ConfigResourceTypeGroupConfig {
+			warnings, err := a.CheckDeadLetterTopic(ctx, changes)
+			if err != nil {
+				return err
+			}
+			e.printWarnings(warnings)
+		}
 		if _, err := a.AlterConfigs(ctx, kind, []string{name}, changes, validateOnly); err != nil {
 			return err
-		}
-		if kind == kmsg.ConfigResourceTypeGroupConfig {
-			e.printWarnings(a.CheckDeadLetterTopic(ctx, changes))
 		}
 		verb := "changed "
 		if validateOnly {

@@ -74,12 +74,12 @@ func TestAdviceForWaitingDeadLetters(t *testing.T) {
 	n.says("the records are archived without them")
 }
 
-func TestUnusableDeadLetterTopicIsNamedWhenItIsSet(t *testing.T) {
+func TestUnusableDeadLetterTopicIsRejected(t *testing.T) {
 	t.Parallel()
 	n := newWatched(t)
 	startWatched(t, n)
-	for _, step := range []struct{ before, topic, warning string }{
-		{"", "jobs-dead", `topic jobs-dead will get no dead letters: its name must begin with "dlq."`},
+	for _, step := range []struct{ before, topic, reason string }{
+		{"", "jobs-dead", `topic jobs-dead cannot take dead letters: its name must begin with "dlq."`},
 		{"", "dlq.a/b", "its name is not valid"},
 		{"", "dlq.jobs", "it does not exist"},
 		{"topic create dlq.jobs", "dlq.jobs", "it needs the setting errors.deadletterqueue.group.enable=true"},
@@ -92,9 +92,13 @@ func TestUnusableDeadLetterTopicIsNamedWhenItIsSet(t *testing.T) {
 		if step.before != "" {
 			n.command(0, step.before)
 		}
-		out := n.command(0, "config set group thumbnails errors.deadletterqueue.topic.name="+step.topic, step.warning)
-		if step.warning == "" && strings.Contains(out, "warning") {
-			t.Errorf("%+v: %s", step, out)
+		code, want := 0, step.topic
+		if step.reason != "" {
+			code, want = 1, n.server.Broker().GroupSettings("thumbnails").DeadLetterTopic
+		}
+		out := n.command(code, "config set group thumbnails errors.deadletterqueue.topic.name="+step.topic, step.reason)
+		if got := n.server.Broker().GroupSettings("thumbnails").DeadLetterTopic; got != want || strings.Contains(out, "warning") {
+			t.Errorf("%+v: the group has the topic %q: %s", step, got, out)
 		}
 	}
 }

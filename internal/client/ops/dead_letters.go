@@ -20,9 +20,9 @@ const (
 	deadLetterCreateKey = "errors.deadletterqueue.auto.create.topics.enable" // of a broker
 )
 
-// CheckDeadLetterTopic returns warnings if changes of a group's settings name a dead letter topic that cannot work, or that could
-// not be checked. Brokers accept such a topic, and fail only when a record is given up.
-func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange) (warnings []string) {
+// CheckDeadLetterTopic returns an error if changes of a group's settings name a dead letter topic that cannot work, and warnings if the
+// topic could not be checked. Brokers accept such a topic, as those of Apache Kafka do, and then give records up without dead letters.
+func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange) (warnings []string, _ error) {
 	topic := ""
 	for _, c := range changes {
 		if c.Key == deadLetterTopicKey && c.Value != nil {
@@ -30,42 +30,40 @@ func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange
 		}
 	}
 	if topic == "" {
-		return nil
+		return nil, nil
 	}
-	warn := func(format string, args ...any) {
-		warnings = append(warnings, "topic "+topic+" will get no dead letters: "+fmt.Sprintf(format, args...))
+	reject := func(format string, args ...any) error {
+		return fmt.Errorf("topic %s cannot take dead letters: %s", topic, fmt.Sprintf(format, args...))
 	}
 	versions, versionsErr := Request[*kmsg.ApiVersionsResponse](ctx, a, APIVersionsRequest())
 	hasDeadLetters := func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
 		return f.Name == "share.version" && f.MaxVersionLevel >= 2
 	}
 	if versionsErr == nil && !slices.ContainsFunc(versions.FinalizedFeatures, hasDeadLetters) {
-		warn("the feature share.version is below 2; see `barnabas cluster features`")
+		return nil, reject("the feature share.version is below 2; see `barnabas cluster features`")
 	}
 	ofBroker, brokerErr := a.readSettingsOfAnyBroker(ctx, deadLetterPrefixKey, deadLetterCreateKey)
 	if prefix := ofBroker[deadLetterPrefixKey]; !strings.HasPrefix(topic, prefix) {
-		warn("its name must begin with %q (%s)", prefix, deadLetterPrefixKey)
-		return warnings
+		return nil, reject("its name must begin with %q (%s)", prefix, deadLetterPrefixKey)
 	}
 	ofTopic, topicErr := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, topic, deadLetterEnableKey)
 	switch {
 	case errors.Is(topicErr, kerr.InvalidTopicException):
-		warn("its name is not valid")
-		return warnings
+		return nil, reject("its name is not valid")
 	case errors.Is(topicErr, kerr.UnknownTopicOrPartition) && brokerErr == nil:
 		topicErr = nil
 		if ofBroker[deadLetterCreateKey] != "true" {
-			warn("it does not exist; create it with %s=true", deadLetterEnableKey)
+			return nil, reject("it does not exist; create it with %s=true", deadLetterEnableKey)
 		}
 	case topicErr == nil && ofTopic[deadLetterEnableKey] != "true":
-		warn("it needs the setting %s=true", deadLetterEnableKey)
+		return nil, reject("it needs the setting %s=true", deadLetterEnableKey)
 	}
 	for _, err := range []error{versionsErr, brokerErr, topicErr} {
 		if err != nil {
 			warnings = append(warnings, fmt.Sprintf("the dead letter topic %s was not fully checked: %v", topic, err))
 		}
 	}
-	return warnings
+	return warnings, nil
 }
 
 func (a *Admin) readSettingsOfAnyBroker(ctx context.Context, keys ...string) (map[string]string, error) {
