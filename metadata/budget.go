@@ -55,7 +55,7 @@ func (s Share) Label() string { return shares[s].label }
 // Share returns the share in which the settings of such a resource count.
 func (t ResourceType) Share() Share {
 	switch t {
-	case TopicResource:
+	case TopicResource, EncryptedNamesResource:
 		return TopicSettingsShare
 	case GroupResource:
 		return GroupSettingsShare

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -29,6 +30,10 @@ func (h *Handlers) autoCreation(names ...string) metadata.CreateTopics {
 func (h *Handlers) createOnDemand(ctx context.Context, c metadata.CreateTopics) (map[string]error, error) {
 	ctx, cancel := context.WithTimeout(ctx, autoCreateTimeout)
 	defer cancel()
+	c.Topics = slices.Clone(c.Topics)
+	for i, t := range c.Topics {
+		c.Topics[i] = h.Image().WithEncryptionOfNamesake(t)
+	}
 	results, err := h.Metadata.CreateTopics(ctx, c)
 	if err != nil {
 		h.LimitedLogger("", "").Warn("cannot create topics on demand", "err", err)

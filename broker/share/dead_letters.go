@@ -78,7 +78,7 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, group, name string, encr
 		if encrypt {
 			n.Configs = append(n.Configs, metadata.ConfigEntry{Name: metadata.EncryptionKey, Value: &yes})
 		}
-		if err := h.createDeadLetterQueue(ctx, group, n); err != nil && request.CodeOf(err) != protocol.ErrTopicAlreadyExists {
+		if err := h.createDeadLetterQueue(ctx, group, image.WithEncryptionOfNamesake(n)); err != nil && request.CodeOf(err) != protocol.ErrTopicAlreadyExists {
 			return nil, err
 		}
 		image = h.Image()

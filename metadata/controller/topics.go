@@ -379,7 +379,7 @@ func (c *Controller) DeleteTopics(m *metadata.Image, refs []metadata.TopicRef) (
 		}
 	}
 	keeps, purges := c.keepDeleted(m, deleted)
-	return slices.Concat(keeps, withMirrorDeletions(m, records), purges), append(results, rejected...)
+	return slices.Concat(keeps, c.noteEncryptedNames(m, deleted), withMirrorDeletions(m, records), purges), append(results, rejected...)
 }
 
 // resolveTopic returns the topic that ref names, nil if there is none or if ref has both a name and an id.
