@@ -167,6 +167,8 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, mode ProbeMod
 		d.Store = metadata.StoreEmbedded
 		if !moved && !opts.Import {
 			d.reject("storage", CheckApacheDirs(fsys, b, d.metadataDir))
+		} else if !moved {
+			d.reject("security", d.checkProtectionOfImport(fsys, c))
 		}
 	}
 }

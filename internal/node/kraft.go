@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/config/protection"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -39,6 +40,28 @@ func readKRaft(fsys env.FS, dir string) (*kraftimport.Metadata, error) {
 		return nil, nil
 	}
 	return m, nil
+}
+
+// checkProtectionOfImport compares a broker's configuration with the metadata that its start is about to import. The start does that
+// again with the store, in checkProtectionInCluster. But a rejection there comes after the import, when Apache Kafka can no longer use
+// the directory, and the operator could neither go on nor go back.
+func (d *Decisions) checkProtectionOfImport(fsys env.FS, c *config.Config) error {
+	if c.Broker().Metadata.NoBroker || d.lastRun != nil || hasStore(fsys, d.metadataDir) {
+		return nil
+	}
+	m, err := readKRaft(fsys, d.metadataDir)
+	if m == nil || err != nil {
+		return nil // the import reports the error, if it needs this node's log
+	}
+	draft := metadata.NewDraft(metadata.EmptyImage())
+	for _, r := range m.Records {
+		if draft.Apply(r) != nil {
+			return nil // likewise
+		}
+	}
+	image, _ := draft.Finish(m.NextOffset)
+	_, err = protection.CheckInCluster(image, d.NodeID, c, d.jaas, !hasPartitions(fsys, c.Broker().LogDirs))
+	return err
 }
 
 // importKRaft returns the records that a new cluster takes over from Apache Kafka. If this node is the only controller now,
@@ -150,7 +173,7 @@ func keepsIdleConnectionOpen(ctx context.Context, address string) bool {
 const movedStateVersion = "1000"
 
 // checkNoNewerApacheElection returns an error if Apache Kafka's controllers have held an election since the store took over their log.
-// That is possible if this node was killed before lockOutApache, and the move was undone. The store then lacks all later
+// That is possible if this node was killed before lockOutApache, and the move or the import was undone. The store then lacks all later
 // changes. read returns the log in dir.
 func checkNoNewerApacheElection(fsys env.FS, dir string, origin raftstore.Position, read func() (*kraftimport.Metadata, error)) error {
 	if state, err := readQuorumState(fsys, dir); err != nil || string(state["data_version"]) == movedStateVersion {

@@ -3,9 +3,11 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
@@ -108,4 +110,15 @@ func CheckApacheDirs(fsys env.FS, b *config.Broker, metadataDir string) error {
 
 func hasStore(fsys env.FS, dir string) bool {
 	return raftstore.Exists(fsys, filepath.Join(dir, raftstore.DirName))
+}
+
+// hasPartitions reports whether one of the data directories has the log of a topic's partition.
+func hasPartitions(fsys env.FS, dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		entries, _ := fsys.ReadDir(dir) // it may not exist
+		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+			_, err := strconv.Atoi(e.Name()[strings.LastIndexByte(e.Name(), '-')+1:])
+			return e.IsDir() && err == nil && e.Name() != kraftimport.DirName
+		})
+	})
 }

@@ -109,7 +109,8 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	options.InitialFeatures = func() ([]metadata.Record, error) { return initialFeatures(fsys, filepath.Dir(dir)) }
 	options.InitialSecrets = func() ([]metadata.Record, error) { return initialUsers(fsys, filepath.Dir(dir)) }
 	options.NewClusterID = c.InitialClusterID()
-	if options.Votes {
+	// A single node continues Apache Kafka's log too. Its store then has an origin, by which a later run of Apache Kafka is noticed.
+	if options.Votes || (n.cluster == nil && copied == nil) {
 		options.Inherited = func() (*raftstore.Inherited, error) {
 			if copied != nil {
 				return &raftstore.Inherited{Epoch: copied.ControllerEpoch, End: copied.TimeMs}, nil
@@ -135,7 +136,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 			return err
 		}
 	}
-	if b.Metadata.NoBroker && opened.Origin() != nil {
+	if !b.Metadata.NoController && opened.Origin() != nil {
 		if err := checkNoNewerApacheElection(fsys, filepath.Dir(dir), *opened.Origin(), apache); err != nil {
 			return err
 		}

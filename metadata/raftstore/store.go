@@ -298,14 +298,14 @@ func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, sn
 	if s.links == nil && needsOthers {
 		return false, errors.New("the directory was formatted for a cluster with other controllers, but the configuration names none. " + foundingAdvice)
 	}
+	if s.opts.Inherited != nil {
+		if s.inherited, err = s.opts.Inherited(); err != nil {
+			return false, err
+		}
+	}
 	if s.links != nil {
 		s.isStandalone.Store(!needsOthers && len(s.opts.InitialVoters) == 1)
 		defer s.isStandalone.Store(false)
-		if s.opts.Inherited != nil {
-			if s.inherited, err = s.opts.Inherited(); err != nil {
-				return false, err
-			}
-		}
 		s.links.start()
 		if voters, err = s.findCluster(ctx); err != nil {
 			return false, err
