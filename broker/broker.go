@@ -53,6 +53,9 @@ type Options struct {
 	Loggers    *loggers.Registry    // the log levels of Logger and its children; if nil, a new registry is used
 	OnConfig   func(*config.Config) // called when dynamic configuration changed; must not block
 	OnServing  func(*Broker)        // called before the first client is let in
+	// TopicOverrides returns the settings of a topic, with the retention that the node holds after a recovery of the quorum. It may be
+	// nil, and must not block.
+	TopicOverrides func(image *metadata.Image, topic string) map[string]string
 	// ReservedFiles is how many file descriptors the other parts of the process need, such as HTTP listeners.
 	ReservedFiles int
 	// RemoveKnownSchemas asks the schema registry about the schema ids of produced records; see package produce. It is

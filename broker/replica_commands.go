@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/drift"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -40,10 +41,20 @@ func (b *Broker) applyDeltaToLocalReplicas(d *metadata.Delta, image *metadata.Im
 	}
 }
 
+// logConfigOf returns the settings of a topic's logs, with the longest retention that this broker knows of.
+func (b *Broker) logConfigOf(image *metadata.Image, topic string) *log.Config {
+	own := image.Config(metadata.TopicResource, topic)
+	values := own
+	if b.opts.TopicOverrides != nil {
+		values = b.opts.TopicOverrides(image, topic)
+	}
+	return b.drift.Report().Floor.Apply(b.Config().Topic(values), own)
+}
+
 func (b *Broker) topicSettings(image *metadata.Image) func(topic string) replication.TopicSettings {
 	return func(topic string) replication.TopicSettings {
 		values := image.Config(metadata.TopicResource, topic)
-		logConfig := b.drift.Report().Floor.Apply(b.Config().Topic(values), values)
+		logConfig := b.logConfigOf(image, topic)
 		if image.Topic(topic) == nil { // on ZooKeeper, a replica can come before its topic, and outlast the topic and its settings
 			logConfig = drift.KeepAll().Apply(logConfig, nil)
 		}

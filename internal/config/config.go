@@ -30,6 +30,7 @@ type Config struct {
 	perBroker      map[string]string  // dynamic, for this broker only; all valid
 	clusterDefault map[string]string  // dynamic, for all brokers; all valid
 	unopened       map[string]string  // stored per-broker values that are ignored because their keys are in fixedAtStart
+	held           map[string]string  // values of the last run that replace defaults; see WithHeldRetention
 	defaultLogDir  string             // the default of log.dir, which depends on the user that runs the process
 	jvm            map[string]Setting // the -D properties of KAFKA_OPTS and the other jvmVariables
 	environ        []string           // the environment of the process, as name=value
@@ -113,6 +114,9 @@ func (c *Config) staticValue(name string) (string, bool) {
 }
 
 func (c *Config) defaultOf(name string) (string, bool) {
+	if v, ok := c.held[name]; ok {
+		return v, true
+	}
 	if v, ok := c.source.Defaults[name]; ok {
 		return v, true
 	}

@@ -100,6 +100,7 @@ type Node struct {
 	memory        *mempool.Budget
 	cleanerMemory *mempool.Account
 
+	holds topicHolds
 	drift atomic.Pointer[drift.Monitor] // that of the broker; the logs read it before there is one
 
 	// These are nil on a node that is only a controller, and do not change once the broker serves.

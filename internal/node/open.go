@@ -38,6 +38,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
 	opts.Env.FS = env.OrOS(opts.Env.FS)
+	opts.Config = withHeldRetention(opts.Env.FS, opts.Config)
 	if !opts.Env.IsSimulated() {
 		opts.scheduler = timeslice.New()
 	}
@@ -265,6 +266,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		n.initial.createBeforeServing(ctx)
 	}
 	n.memory.OnTick(n.countMetadata)
+	n.holdLostRetention(decided.lastRun)
 	if err := n.openTiering(ctx, decided.ObjectStore); err != nil {
 		return err
 	}
@@ -281,6 +283,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		Loggers:            n.opts.Loggers,
 		OnConfig:           n.applyDynamicLogSettings,
 		OnServing:          beforeServing,
+		TopicOverrides:     n.topicOverrides,
 		ScramPepper:        scramPepper,
 		ReservedFiles:      n.http.MaxFiles(),
 		RemoveKnownSchemas: n.http.RemoveKnownSchemas,

@@ -31,6 +31,7 @@ type protectionFile struct {
 	Generation int64             `json:"generation"` // the highest counts, because a directory may have been offline
 	State      protection.State  `json:"state"`
 	Stored     protection.Stored `json:"stored"`
+	Retention  *retentionState   `json:"retention,omitempty"` // nil on a dedicated controller, and in the file of an earlier version
 }
 
 // readProtection returns the newest file of the directories, or nil. A damaged one is an error only if there is no other.
@@ -148,7 +149,7 @@ func (n *Node) keepProtection(d *Decisions) (stop func()) {
 	unsubscribe := n.store.Subscribe(func(delta *metadata.Delta, image *metadata.Image) {
 		// An update reads all ACLs, so a tool that creates thousands one by one must not cause one for each.
 		changesACLs := slices.ContainsFunc(delta.ACLsAdded, protection.DependsOn) || slices.ContainsFunc(delta.ACLsRemoved, protection.DependsOn)
-		if changesACLs || slices.ContainsFunc(delta.Configs, delta.ReconfiguresBrokers) {
+		if changesACLs || changesTopicRetention(delta) || slices.ContainsFunc(delta.Configs, delta.ReconfiguresBrokers) {
 			select {
 			case <-images:
 			default:
@@ -178,6 +179,14 @@ func (n *Node) keepProtection(d *Decisions) (stop func()) {
 				image = <-images
 			}
 			err = n.writeProtection(&file, image, d.jaas)
+			// The file lists the topics that have a retention of their own. Without a rest, a tool that creates thousands of them one by
+			// one would keep a processor busy with writing that list.
+			if file.Retention != nil && len(file.Retention.Topics) > 100 {
+				select {
+				case <-time.After(time.Second):
+				case <-done:
+				}
+			}
 		}
 	})
 	return func() {
@@ -193,6 +202,7 @@ func (n *Node) writeProtection(file *protectionFile, image *metadata.Image, jaas
 	file.Stored = protection.StoredIn(image, n.NodeID())
 	file.Stored.JAASFile = jaas
 	file.State = protection.Of(n.opts.Config, file.Stored)
+	file.Retention = n.retentionStateOf(image)
 	if after, _ := json.Marshal(file); !bytes.Equal(before, after) {
 		file.Generation++
 	}

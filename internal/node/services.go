@@ -120,6 +120,7 @@ func (n *Node) WriteMetrics(w *exposition.Writer, byTopic bool) {
 }
 
 func (n *Node) serviceIncidents() (all []incident.Incident) {
+	all = append(n.checkHeldSettings(), n.checkHeldTopics()...)
 	for _, s := range n.services {
 		all = append(all, s.Incidents()...)
 	}

@@ -33,6 +33,7 @@ const (
 	KindBehind          Kind = "behind"
 	KindReplicas        Kind = "replicas"
 	KindSettings        Kind = "settings"
+	KindHeldRetention   Kind = "held-retention"
 	KindUncompared      Kind = "uncompared"
 	KindUnchecked       Kind = "unchecked"
 	KindClock           Kind = "clock"
@@ -196,6 +197,9 @@ var table = []Row{
 	{Kind: KindSettings, Severity: Warning, NamesBroker: true,
 		Meaning: "The settings of a broker differ from the cluster's.",
 		Guide:   "guides/cluster.md#settings-that-differ-between-brokers"},
+	{Kind: KindHeldRetention, Severity: Warning,
+		Meaning: "A retention setting of a broker's last run is missing. The broker keeps the longer retention until you write a value.",
+		Guide:   "guides/operations.md#a-retention-setting-is-missing"},
 	{Kind: KindUncompared, Severity: Warning, BeginsAfter: 30 * time.Second,
 		Meaning: "A broker does not know the settings of the others."},
 	{Kind: KindUnchecked, Severity: Warning, IsAboutAvailability: true,
