@@ -145,8 +145,14 @@ var ErrClosing = errors.New("the broker is shutting down")
 // groupConfig returns the configuration of the group coordinator.
 func (b *Broker) groupConfig() group.Config {
 	c := b.opts.Config.Broker()
+	var topicRetention func(string) time.Duration
+	if !b.opts.Config.IsChosen("offsets.retention.minutes") {
+		topicRetention = b.longestRecordAge
+	}
 	return group.Config{
 		Tenants:                       b.tenants,
+		IsTenantFull:                  b.tenants.IsFull,
+		TopicRetention:                topicRetention,
 		MinSessionTimeout:             c.Group.MinSessionTimeout,
 		MaxSessionTimeout:             c.Group.MaxSessionTimeout,
 		InitialRebalanceDelay:         c.Group.InitialRebalanceDelay,

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/log"
@@ -49,6 +50,19 @@ func (b *Broker) logConfigOf(image *metadata.Image, topic string) *log.Config {
 		values = b.opts.TopicOverrides(image, topic)
 	}
 	return b.drift.Report().Floor.Apply(b.Config().Topic(values), own)
+}
+
+// longestRecordAge returns for how long a topic can keep a record. Retention deletes only whole segments, so that includes segment.ms.
+func (b *Broker) longestRecordAge(topic string) time.Duration {
+	image := b.Image()
+	if image.Topic(topic) == nil {
+		return 0
+	}
+	c := b.logConfigOf(image, topic)
+	if !c.Delete || c.RetentionAge < 0 || c.RetentionAge > log.Forever-c.SegmentAge {
+		return log.Forever
+	}
+	return c.RetentionAge + c.SegmentAge
 }
 
 func (b *Broker) topicSettings(image *metadata.Image) func(topic string) replication.TopicSettings {

@@ -88,6 +88,9 @@ func (c *core) admit(groupID, owner string, more growth) (bytes int64, err error
 	if c.cfg.Tenants != nil && (isNew || more.offsets.storedBytes > 0) {
 		err = c.cfg.Tenants.AdmitGroup(groupID, isNew, more.offsets.storedBytes)
 	}
+	if err != nil && c.cfg.onTenantFull != nil {
+		c.cfg.onTenantFull()
+	}
 	switch {
 	case err != nil && bytes > 0:
 		c.account.Add(claim.Owner, -bytes)

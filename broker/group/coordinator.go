@@ -93,6 +93,9 @@ func New(opts Options) *Coordinator {
 		Keys: "groups", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
 		Codec: c.cfg.OffsetsTopicCodec, Timeout: c.cfg.OffsetsCommitTimeout, Clock: opts.Clock, Budget: opts.Budget})
 	c.Every(c.cfg.OffsetsRetentionCheckInterval, expireOffsetsEvent{})
+	if c.cfg.TopicRetention != nil {
+		c.startSheddingOverdueOffsets(opts.Budget)
+	}
 	return c
 }
 

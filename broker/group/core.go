@@ -3,6 +3,7 @@ package group
 import (
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
@@ -133,7 +134,12 @@ type (
 		code  protocol.ErrorCode
 	}
 	// expireOffsetsEvent makes the core remove the offsets whose retention time is over.
-	expireOffsetsEvent struct{}
+	expireOffsetsEvent struct {
+		// If memory is short, limitMs is the most that Config.TopicRetention counts for, and 0 otherwise.
+		limitMs int64
+		// oldestKeptMs, unless it is nil, is raised to the age of each offset that only Config.TopicRetention keeps.
+		oldestKeptMs *atomic.Int64
+	}
 	// transactionMarkerEvent reports the commit or abort marker of a producer's transaction.
 	transactionMarkerEvent struct {
 		producerID int64
@@ -212,7 +218,7 @@ func (c *core) step(now eventTime, event any) actions {
 		c.noteIfOversized(e.write, e.code)
 		e.write.finish(c, e.code)
 	case expireOffsetsEvent:
-		c.expireOffsets()
+		c.expireOffsets(e)
 		c.noteAllGroups()
 	case topicsKeptEvent:
 		c.findOffsetsToMove(e)

@@ -15,12 +15,12 @@ func sortPartitions(list []partitionKey) {
 }
 
 // expireOffsets removes offsets that are past their retention, and empty groups that have no offsets.
-func (c *core) expireOffsets() {
+func (c *core) expireOffsets(e expireOffsetsEvent) {
 	c.findOffsetsToMove(nil)
 	c.removeDeletedTopicLeftovers()
 	for _, id := range slices.Sorted(maps.Keys(c.groups)) {
 		g := c.groups[id]
-		expired := c.expiredOffsets(g)
+		expired := c.expiredOffsets(g, e)
 		if len(expired) == 0 {
 			switch {
 			case !g.holdsNothing():
@@ -47,7 +47,7 @@ func (c *core) expireOffsets() {
 //   - a group without a protocol type, which only stores offsets: at the commit.
 //
 // Other groups keep all offsets. An offset with an expiry time of its own, as old clients can set it, expires then.
-func (c *core) expiredOffsets(g *group) []partitionKey {
+func (c *core) expiredOffsets(g *group, e expireOffsetsEvent) []partitionKey {
 	if len(g.offsets) == 0 {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 			since = max(since, g.stateTimestampMs)
 		}
 		if (o.expireTimestampMs >= 0 && nowMs >= o.expireTimestampMs) ||
-			(o.expireTimestampMs < 0 && nowMs-since >= retentionMs) {
+			(o.expireTimestampMs < 0 && nowMs-since >= retentionMs && !c.keepsOverdueOffset(g, p.topic, nowMs-since, e)) {
 			expired = append(expired, p)
 		}
 	}

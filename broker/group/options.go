@@ -60,6 +60,13 @@ type Config struct {
 	// OffsetsRetentionFloor returns the time for which offsets are kept even if OffsetsRetention is shorter. It may be nil,
 	// and must not block.
 	OffsetsRetentionFloor func() time.Duration
+	// TopicRetention returns for how long a topic can keep a record. Offsets in that topic are kept as long, even if OffsetsRetention
+	// is shorter; see overdue_offsets.go. It is nil if offsets.retention.minutes is set, and must not block.
+	TopicRetention func(topic string) time.Duration
+	// IsTenantFull reports whether a tenant to which a group belongs has no room for a further group. It may be nil.
+	IsTenantFull func(groupID string) bool
+	// onTenantFull is called when a tenant's rule rejects a group or its offsets. It may be nil, and must not block.
+	onTenantFull func()
 	// ExpiryTime returns the time by which offsets expire. It must not block. If it is nil, the clock counts.
 	ExpiryTime func() time.Time
 

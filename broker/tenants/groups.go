@@ -65,6 +65,21 @@ func (m *Monitor) AdmitGroup(groupID string, isNew bool, storedBytes int64) erro
 	return err
 }
 
+// IsFull reports whether a tenant to which a group belongs has no room for a further group, or for more offsets.
+func (m *Monitor) IsFull(groupID string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, t := range m.rules.OfGroup(groupID) {
+		before, since := m.admittedBefore[t.Prefix], m.admitted[t.Prefix]
+		groups := m.stored[t.Prefix+groupsSuffix] + int64(len(before.groups)+len(since.groups))
+		more := before.offsetBytes + since.offsetBytes + 1
+		if t.CheckGroups(groups+1) != nil || t.CheckOffsets(m.stored[t.Prefix]+more, m.stored[t.Prefix+offsetsSuffix]+more) != nil {
+			return true
+		}
+	}
+	return false
+}
+
 func (m *Monitor) admitGroupLocked(groupID string, isNew bool, storedBytes int64) error {
 	tenants := m.rules.OfGroup(groupID)
 	for _, t := range tenants {

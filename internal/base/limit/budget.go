@@ -81,6 +81,8 @@ type Budget struct {
 	// excessBytes is what loads have brought beyond the share of one owner, as when a broker starts with less memory.
 	// Invariant: it is at most aboveShareLocked.
 	excessBytes int64
+
+	onShortage func() // may be nil
 }
 
 // NewBudget returns a budget of limitBytes.
@@ -135,6 +137,32 @@ func (b *Budget) publishLocked() {
 		room += max(0, (counted+room)/2-(b.totalBytes-counted))
 	}
 	b.memory.SetWithRoom(b.totalBytes, room)
+}
+
+// IsShort reports whether more than two thirds of the budget are held. A claim is rejected only beyond three quarters, so there is
+// still time to free what can be spared.
+func (b *Budget) IsShort() bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.isShortLocked(0)
+}
+
+func (b *Budget) isShortLocked(moreBytes int64) bool {
+	return b.countedTotalLocked()+moreBytes > b.limitBytes()/3*2
+}
+
+// OnShortage sets the function that is called for each claim with which the budget is short. It is called with a lock held, and must
+// not block.
+func (b *Budget) OnShortage(notify func()) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.onShortage = notify
 }
 
 // Usage is the state of a [Budget] at one moment.
@@ -328,6 +356,9 @@ func (a *Account) Take(c Claim) error {
 	b := a.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.onShortage != nil && b.isShortLocked(c.Bytes) {
+		b.onShortage()
+	}
 	held, priority := b.countedLocked(c.Owner)+c.Bytes, Established
 	if c.FormerOwner != c.Owner {
 		held += c.FormerBytes
