@@ -197,6 +197,7 @@ func (b *Broker) buildControlPath() (err error) {
 		ScramPepper:    b.opts.ScramPepper,
 		APIVersionsMax: b.apis.lookup(protocol.KeyAPIVersions).Max,
 		Record:         func(c audit.OwnChange) { b.Audit.RecordDone(c) }, // the log opens later
+		RemoveToken:    func(ctx context.Context, t *metadata.DelegationToken) error { return b.admin.RemoveToken(ctx, t) },
 	})
 	b.node = lifecycle.New(b.Context, lifecycle.Options{
 		Clustered: b.opts.Clustered,

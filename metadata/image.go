@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"slices"
@@ -212,6 +213,25 @@ func (m *Image) ScramCredential(user string, mechanism ScramMechanism) *ScramCre
 // HasScramUser reports whether a user has a credential for any mechanism.
 func (m *Image) HasScramUser(user string) bool {
 	return m.ScramCredential(user, ScramSHA256) != nil || m.ScramCredential(user, ScramSHA512) != nil
+}
+
+// TokensOfUsers returns the delegation tokens that the users own, sorted by id. A token that one of them has created for another
+// owner counts too, because that user has received its secret.
+func (m *Image) TokensOfUsers(users ...string) (tokens []*DelegationToken) {
+	if len(users) == 0 {
+		return nil
+	}
+	principals := map[string]bool{}
+	for _, user := range users {
+		principals["User:"+user] = true
+	}
+	for t := range m.DelegationTokens() {
+		if principals[t.Owner] || principals[t.Requester] {
+			tokens = append(tokens, t)
+		}
+	}
+	slices.SortFunc(tokens, func(a, b *DelegationToken) int { return cmp.Compare(a.ID, b.ID) })
+	return tokens
 }
 
 // ScramCredentials yields all credentials in no order.

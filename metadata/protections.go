@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"github.com/barnabas-broker/barnabas/protocol"
 	"maps"
 	"slices"
 	"strings"
@@ -53,6 +54,33 @@ func ProtectsListener(key, value string) bool {
 // KeptByReplacement returns the present settings of a resource that stay although the entries of AlterConfigs leave them out. A tool
 // that does not know a protective setting leaves it out, and does not mean to turn it off.
 func KeptByReplacement(t ResourceType, present map[string]string, entries []ConfigEntry) (kept []ConfigEntry) {
+	for _, key := range omittedKeys(present, entries) {
+		if IsProtective(t, key) {
+			kept = append(kept, ConfigEntry{Name: key, Value: new(present[key])})
+		}
+	}
+	return kept
+}
+
+// CheckKeepsLoginSettings returns an error if the entries of AlterConfigs leave out a setting that decides who can log in.
+//
+// The broker cannot know what such a request means. The tool may not have been able to read the setting, and a deletion could then
+// open a listener. Or the operator may want to revoke a password, and would trust a success although the password still worked.
+func CheckKeepsLoginSettings(r ConfigResource, present map[string]string, entries []ConfigEntry) error {
+	if r.Type != BrokerResource {
+		return nil
+	}
+	keys := slices.DeleteFunc(omittedKeys(present, entries), func(key string) bool { return !ProtectsListener(key, present[key]) })
+	if len(keys) == 0 {
+		return nil
+	}
+	return protocol.Errorf(protocol.ErrInvalidRequest, "Nothing was changed, because AlterConfigs leaves out settings that decide who can log in: %s. "+
+		"To keep them, repeat them in the request. To delete them, run `barnabas config delete broker ID KEY...`, or use IncrementalAlterConfigs.",
+		strings.Join(keys, ", "))
+}
+
+// omittedKeys returns the sorted keys that have a value, and that the entries neither name nor replace.
+func omittedKeys(present map[string]string, entries []ConfigEntry) (keys []string) {
 	isNamed := map[string]bool{}
 	for _, e := range entries {
 		isNamed[e.Name] = true
@@ -63,12 +91,11 @@ func KeptByReplacement(t ResourceType, present map[string]string, entries []Conf
 		return isOfTrustStore && (isNamed[listener+trustStorePrefix+"location"] || isNamed[listener+trustStorePrefix+"certificates"])
 	}
 	for _, key := range slices.Sorted(maps.Keys(present)) {
-		isOmitted := present[key] != "" && !isNamed[key] && !isOfReplacedTrustStore(key)
-		if isOmitted && (IsProtective(t, key) || (t == BrokerResource && ProtectsListener(key, present[key]))) {
-			kept = append(kept, ConfigEntry{Name: key, Value: new(present[key])})
+		if present[key] != "" && !isNamed[key] && !isOfReplacedTrustStore(key) {
+			keys = append(keys, key)
 		}
 	}
-	return kept
+	return keys
 }
 
 // EndsProtection reports whether a change of a setting turns a protection off, or removes it. An empty value stands for a key

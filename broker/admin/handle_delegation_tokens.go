@@ -22,9 +22,10 @@ import (
 // noTimestamp is used for the timestamps in a response when the request fails one of the initial checks.
 const noTimestamp = -1
 
-// mayManageTokens reports whether the client may create and change tokens: it must have authenticated, but not with a token.
+// mayManageTokens reports whether the client may create and change tokens: it must have authenticated, but not with a token. Its
+// connection stays open for a moment after its credential has ended, and it must not use that moment to get a token.
 func mayManageTokens(r *network.Request) bool {
-	return r.Session.TokenID == "" && r.Session.Authenticated
+	return r.Session.TokenID == "" && r.Session.Authenticated && r.Conn.CheckCredentials() == nil
 }
 
 // tokenIssuer is implemented by a store whose controllers choose the ids and times of tokens, as those of Apache Kafka do.
@@ -119,6 +120,13 @@ func (h *Handlers) HandleCreateDelegationToken(r *network.Request) {
 	release()
 	if err != nil {
 		fail(err, 0)
+		return
+	}
+	// The user may have been deleted after the first check and before the token was stored. That deletion has then missed the token,
+	// so we remove it here. If the removal fails, the client at least does not get the secret.
+	if !mayManageTokens(r) {
+		h.waitForOwnCommand(r, func(ctx context.Context) { _ = h.RemoveToken(ctx, &t) })
+		fail(protocol.ErrDelegationTokenRequestNotAllowed, noTimestamp)
 		return
 	}
 	// Add the token to the lookup by HMAC now, because a renewal may arrive before this broker has applied the metadata

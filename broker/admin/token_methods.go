@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"net/netip"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -12,13 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TokensOfUser serves [adminapi.UserTokens]. A token that the user has created for another owner counts too, because the user
-// has received its secret.
+// TokensOfUser serves [adminapi.UserTokens]; see [metadata.Image.TokensOfUsers].
 func (h *Handlers) TokensOfUser(_ context.Context, _ adminapi.Filter, in adminapi.User) (tokens []adminapi.Token, _ error) {
-	user, nowMs := auth.User(in.Name).String(), h.Clock.Now().UnixMilli()
-	for t := range h.Image().DelegationTokens() {
-		isOfUser := t.Owner == user || t.Requester == user
-		if isOfUser && !security.TokenExpired(t, nowMs) {
+	nowMs := h.Clock.Now().UnixMilli()
+	for _, t := range h.Image().TokensOfUsers(in.Name) {
+		if !security.TokenExpired(t, nowMs) && !h.opts.Tokens.IsRevoked(t.ID) {
 			tokens = append(tokens, adminapi.Token{ID: t.ID, Owner: t.Owner, ExpiryMs: t.ExpiryTimestampMs})
 		}
 	}
@@ -38,22 +37,27 @@ func (h *Handlers) ExpireAnyToken(ctx context.Context, r *network.Request, id st
 	if t == nil {
 		return protocol.Errorf(protocol.ErrDelegationTokenNotFound, "There is no such token.")
 	}
-	if err := h.removeToken(ctx, r, t); err != nil {
+	if err := h.removeTokenFor(ctx, r.Session.Host, r.ClientID, t); err != nil {
 		return err
 	}
 	h.Logger.Info("removed a delegation token", "token", t.ID, "owner", t.Owner, "principal", r.Session.Principal.String())
 	return nil
 }
 
-// removeToken removes a token from the store. Apache Kafka's controllers accept that only from the owner or a renewer, so
-// they get the request in the owner's name.
-func (h *Handlers) removeToken(ctx context.Context, r *network.Request, t *metadata.DelegationToken) error {
+// RemoveToken removes a token that no client has asked to remove; see [security.Options].
+func (h *Handlers) RemoveToken(ctx context.Context, t *metadata.DelegationToken) error {
+	return h.removeTokenFor(ctx, netip.IPv6Loopback(), "barnabas", t)
+}
+
+// removeTokenFor removes a token from the store. Apache Kafka's controllers accept that only from the owner or a renewer, so
+// they get the request in the owner's name, with the given host and client id.
+func (h *Handlers) removeTokenFor(ctx context.Context, host netip.Addr, clientID string, t *metadata.DelegationToken) error {
 	issuer, forwards := h.servingStore().(tokenIssuer)
 	if !forwards {
 		return h.Metadata.RemoveDelegationToken(ctx, t.ID)
 	}
 	owner := auth.ParsePrincipal(t.Owner)
-	ctx = metadata.WithClient(ctx, metadata.Client{PrincipalType: owner.Type, PrincipalName: owner.Name, Host: r.Session.Host, ID: r.ClientID})
+	ctx = metadata.WithClient(ctx, metadata.Client{PrincipalType: owner.Type, PrincipalName: owner.Name, Host: host, ID: clientID})
 	expired, err := forwardTokenRequest[*kmsg.ExpireDelegationTokenResponse](ctx, issuer,
 		&kmsg.ExpireDelegationTokenRequest{HMAC: h.opts.Tokens.HMAC(t.ID), ExpiryPeriodMillis: -1})
 	if err != nil {

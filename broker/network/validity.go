@@ -25,6 +25,15 @@ func (c *Conn) watchCredential(field *auth.Validity, v auth.Validity) {
 	}
 }
 
+// CheckCredentials returns an error if the certificate or the password of the connection is no longer valid.
+func (c *Conn) CheckCredentials() error {
+	c.mu.Lock()
+	certificate, password := c.credentials.certificate, c.credentials.password
+	c.mu.Unlock()
+	// The checks run without any lock of the server or the connection.
+	return cmp.Or(certificate.Err(), password.Err())
+}
+
 // closeInvalid closes the connections whose certificate or password is no longer valid. sweepLoop calls it every second.
 //
 // A connection is closed only when its check fails twice in a row. A client that changes its own password makes its own
@@ -37,13 +46,9 @@ func (s *Server) closeInvalid() {
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
 	for _, c := range conns {
-		c.mu.Lock()
-		w := c.credentials
-		c.mu.Unlock()
-		// The checks run on a copy, without any lock of the server or the connection. w.failedBefore keeps the previous result.
-		err := cmp.Or(w.certificate.Err(), w.password.Err())
+		err, failedBefore := c.CheckCredentials(), c.credentials.failedBefore
 		c.credentials.failedBefore = err != nil
-		if err == nil || !w.failedBefore {
+		if err == nil || !failedBefore {
 			continue
 		}
 		c.logger().Info("closing a connection: its credential is no longer valid", "principal", c.session.Load().Principal.String(), "reason", err)

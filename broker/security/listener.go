@@ -214,7 +214,11 @@ func (m *Manager) gateOptions(ctx context.Context, c *config.Config, l config.Li
 	reauth := map[string]time.Duration{}
 	for _, name := range config.SplitCSV(enabled) {
 		live := &liveMechanism{manager: m, listener: l.Name, name: name, admitsNodes: isBetweenNodes(l)}
-		live.bindsSessions = hasPasswords(name) && c.ClosesOnPasswordChange(l.Name)
+		live.closesOnChange = c.ClosesOnPasswordChange(l.Name)
+		if l.Controller && name != auth.MechanismPlain {
+			options, _ := loginModuleOptions(c, l.Name, name, scramLoginModule, file) // other mechanisms have none
+			live.quorumUser = options["username"]
+		}
 		if err := live.open(ctx, c, file); err != nil {
 			return nil, err
 		}

@@ -3,6 +3,7 @@ package security
 import (
 	"context"
 	"crypto/sha256"
+	"strings"
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/auth"
@@ -18,8 +19,12 @@ type liveMechanism struct {
 	// Constant.
 	manager        *Manager
 	listener, name string
-	bindsSessions  bool // a session ends when its password changes; see boundExchange
+	closesOnChange bool // a session also ends when its password changes; see boundExchange
 	admitsNodes    bool // the principals of barnabas.node.principals may log in
+	// quorumUser is the user as which this node logs in at the other controllers; it is empty on other listeners. Its sessions
+	// outlast its deletion, unless closesOnChange is set. Otherwise the deletion would end the quorum, and without a quorum the user
+	// cannot be created again.
+	quorumUser string
 
 	current atomic.Pointer[auth.Mechanism]
 	// plain holds the JAAS options, which include the passwords, if the mechanism is PLAIN.
@@ -47,7 +52,7 @@ func (m *liveMechanism) Start(peer auth.Peer) auth.Exchange {
 	if !m.admitsNodes {
 		peer.Admit = m.manager.rejectNodePrincipal
 	}
-	if !m.bindsSessions {
+	if !hasPasswords(m.name) {
 		return (*m.current.Load()).Start(peer)
 	}
 	// Load plain before current; see the field plain.
@@ -68,6 +73,13 @@ func (m *liveMechanism) credentials(user string) (present, old string) {
 	}
 	c, _ := m.manager.scramCredential(user, number)
 	return string(c.StoredKey), string(c.OldStoredKey)
+}
+
+func (m *liveMechanism) credentialID(user string) credentialID {
+	if m.name == auth.MechanismPlain {
+		return credentialID{m.listener, m.name, user}
+	}
+	return credentialID{mechanism: m.name, user: user}
 }
 
 // isInForce reports whether noted, a value that the method credentials returned earlier, still belongs to a password that the
@@ -124,7 +136,13 @@ func (m *liveMechanism) replace(made preparedMechanism) {
 	}
 	// Store current before plain; see the field plain.
 	m.Swap(made.Mechanism)
-	m.plain.Store(&made.plain)
+	if before := m.plain.Swap(&made.plain); before != nil {
+		for option := range *before {
+			if user, isUser := strings.CutPrefix(option, "user_"); isUser && made.plain[option] == "" {
+				m.manager.deletions.note(m.credentialID(user))
+			}
+		}
+	}
 	m.issuer.Store(made.issuer)
 	m.stop = nil
 	if made.run != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,6 +48,8 @@ type Options struct {
 	APIVersionsMax int16
 	// Record writes a change that the Manager has made to the audit log. It is not called before Start, and may be nil.
 	Record func(audit.OwnChange)
+	// RemoveToken removes a delegation token that has not expired, which not every Store can. A caller of Apply must set it.
+	RemoveToken func(context.Context, *metadata.DelegationToken) error
 }
 
 // Manager authenticates the clients of all listeners of a broker.
@@ -67,6 +70,9 @@ type Manager struct {
 	config          atomic.Pointer[config.Config] // the current configuration
 	scramIterations commonScramIterations
 	directories     directories
+	deletions       deletions
+
+	hasRevokedTokens chan struct{} // wakes removeRevokedTokens
 
 	// These fields are filled by Listen, and do not change after Start.
 	listeners []*Listener
@@ -81,7 +87,7 @@ type Manager struct {
 // New returns a Manager without listeners.
 func New(opts Options) *Manager {
 	m := &Manager{opts: opts, logger: opts.Logger, tokens: newTokens(opts.Config),
-		kerberosReplays: kerberos.NewReplayCache(), hashing: auth.NewHashing(), warned: map[string]bool{}}
+		kerberosReplays: kerberos.NewReplayCache(), hashing: auth.NewHashing(), warned: map[string]bool{}, hasRevokedTokens: make(chan struct{}, 1)}
 	m.scramPepper = m.tokens.scramPepper(opts.ScramPepper)
 	m.nodePrincipals = opts.Config.NodePrincipals()
 	m.directories.byOptions = map[ldap.Options]*sharedDirectory{}
@@ -93,7 +99,7 @@ func New(opts Options) *Manager {
 // Tokens returns the delegation tokens.
 func (m *Manager) Tokens() *Tokens { return m.tokens }
 
-// Start starts background goroutines that watch the listeners' TLS files and remove expired delegation tokens.
+// Start starts background goroutines that watch the listeners' TLS files and remove expired and revoked delegation tokens.
 func (m *Manager) Start() {
 	for _, l := range m.listeners {
 		if l.files != nil {
@@ -104,6 +110,7 @@ func (m *Manager) Start() {
 	if m.tokens.Enabled() {
 		context.AfterFunc(m.ctx, m.opts.Clock.OnAdvance(m.tokens.checkInterval, func() { m.RemoveExpiredTokens(m.ctx, m.expiryTime()) }))
 		m.wg.Go(m.sweepTokens)
+		m.wg.Go(m.removeRevokedTokens)
 	}
 }
 
@@ -114,12 +121,26 @@ func (m *Manager) Close() {
 }
 
 // Apply processes metadata changes to SCRAM credentials and delegation tokens. It returns the ids of the tokens that have
-// been removed. The caller closes the connections that were authenticated by them.
-func (m *Manager) Apply(d *metadata.Delta, image *metadata.Image) (removedTokens map[string]bool) {
+// been removed or revoked. The caller closes the connections that were authenticated by them.
+func (m *Manager) Apply(d *metadata.Delta, image *metadata.Image) (endedTokens map[string]bool) {
 	if len(d.ScramCredentials) > 0 {
 		m.scramIterations.changed.Store(image.Version())
 	}
-	return m.tokens.apply(d, image)
+	for _, c := range d.ScramCredentials {
+		if image.ScramCredential(c.User, c.Mechanism) == nil {
+			m.deletions.note(credentialID{mechanism: auth.ScramHash(c.Mechanism).Mechanism(), user: c.User})
+		}
+	}
+	if !m.tokens.Enabled() {
+		return nil
+	}
+	for _, id := range slices.Concat(m.tokens.apply(d, image), m.revokeTokensOfDeletedUsers(d, image)) {
+		if endedTokens == nil {
+			endedTokens = map[string]bool{}
+		}
+		endedTokens[id] = true
+	}
+	return endedTokens
 }
 
 // Configure applies changed TLS and SASL settings to new connections. If the new settings of a listener or a mechanism are

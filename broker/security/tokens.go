@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -23,12 +22,13 @@ type Tokens struct {
 	checkInterval time.Duration
 	secrets       *auth.TokenSecrets // nil where delegation.token.secret.key is not set
 
-	mu     sync.Mutex        // a leaf in the lock order
-	byHMAC map[string]string // token ids by HMAC. It may lag behind the metadata, so confirm each id in the image
+	mu      sync.Mutex        // a leaf in the lock order
+	byHMAC  map[string]string // token ids by HMAC. It may lag behind the metadata, so confirm each id in the image
+	revoked map[string]bool   // the ids of the tokens whose user has been deleted, until they leave the metadata. They are not in byHMAC
 }
 
 func newTokens(c *config.Config) *Tokens {
-	t := &Tokens{byHMAC: map[string]string{}}
+	t := &Tokens{byHMAC: map[string]string{}, revoked: map[string]bool{}}
 	o := c.Broker().DelegationTokens
 	t.MaxLifetime = o.MaxLifetime
 	t.ExpiryTime = o.ExpiryTime
@@ -61,12 +61,14 @@ func (t *Tokens) scramPepper(own auth.Secret) auth.Secret {
 // Enabled reports whether delegation tokens are configured.
 func (t *Tokens) Enabled() bool { return t.secrets != nil }
 
-// Add makes a token findable by its HMAC.
+// Add makes a token findable by its HMAC, unless it is revoked.
 func (t *Tokens) Add(id string) {
 	mac := string(t.secrets.HMAC(id))
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.byHMAC[mac] = id
+	if !t.revoked[id] {
+		t.byHMAC[mac] = id
+	}
 }
 
 // Exists reports whether a token exists. Invariant: a removed token is deleted from the index before its connections are
@@ -86,6 +88,7 @@ func (t *Tokens) Remove(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.byHMAC, mac)
+	delete(t.revoked, id)
 }
 
 // Find returns the token of an HMAC, nil if there is none.
@@ -106,20 +109,14 @@ func (t *Tokens) idByHMAC(mac []byte) (string, bool) {
 }
 
 // apply updates the index from the metadata, and returns the ids of the tokens that were removed.
-func (t *Tokens) apply(d *metadata.Delta, image *metadata.Image) (removed map[string]bool) {
-	if !t.Enabled() {
-		return nil
-	}
+func (t *Tokens) apply(d *metadata.Delta, image *metadata.Image) (removed []string) {
 	for _, id := range d.DelegationTokens {
 		if image.DelegationToken(id) != nil {
 			t.Add(id)
 			continue
 		}
 		t.Remove(id)
-		if removed == nil {
-			removed = map[string]bool{}
-		}
-		removed[id] = true
+		removed = append(removed, id)
 	}
 	return removed
 }
@@ -130,6 +127,9 @@ func (m *Manager) findTokenForScram(id string, h auth.ScramHash) (auth.Delegatio
 	// Barnabas does not accept a token whose owner is an account of the directory. Such a token can still be in the metadata,
 	// because a node that runs Apache Kafka can create a token for any owner.
 	if t == nil || auth.ParsePrincipal(t.Owner).IsAccount() {
+		return auth.DelegationTokenLogin{}, false
+	}
+	if m.tokens.IsRevoked(id) || m.checkTokenOwner(id) != nil {
 		return auth.DelegationTokenLogin{}, false
 	}
 	return auth.DelegationTokenLogin{Owner: auth.ParsePrincipal(t.Owner), ExpiresAt: time.UnixMilli(min(t.ExpiryTimestampMs, t.MaxTimestampMs)),
@@ -194,9 +194,8 @@ func (m *Manager) RemoveExpiredTokens(ctx context.Context, now time.Time) {
 			if ctx.Err() != nil {
 				return
 			}
-		} else if m.opts.Record != nil {
-			m.opts.Record(audit.OwnChange{API: "ExpireDelegationToken",
-				Changes: []audit.Change{{Resource: "DelegationToken:" + t.ID, What: "remove after its expiry, owner=" + t.Owner}}})
+		} else {
+			m.recordTokenRemoval(t, "remove after its expiry")
 		}
 	}
 }

@@ -337,8 +337,9 @@ func userDeleteCommand() *command {
 	var names []string
 	return &command{
 		name: "delete", destroys: true, args: "USER", minArgs: 1, maxArgs: 1, summary: "Delete a user's passwords",
-		detail: "\nThe user's ACLs and quotas stay: `barnabas acl delete --principal User:NAME` deletes the ACLs." +
-			"\nIts delegation tokens stay valid too, and the command names them.",
+		detail: "\nThe connections that have logged in with these passwords end within seconds. With its last password," +
+			"\nthe user loses the delegation tokens that it owns or has created." +
+			"\nIts ACLs and quotas stay: `barnabas acl delete --principal User:NAME` deletes the ACLs.",
 		flags: func(f *cmdline.FlagSet) {
 			f.Strings(&names, "mechanism", 'm', "MECHANISM", "only for this mechanism; may be repeated")
 			f.SetCompletion("SCRAM-SHA-256|SCRAM-SHA-512")

@@ -28,7 +28,7 @@ func (c *Config) IsStrict() bool { return c.text("security.profile") == strictPr
 
 const closeOnPasswordChangeKey = "barnabas.sasl.close.on.password.change"
 
-// ClosesOnPasswordChange reports whether a listener closes the connections whose password has been changed or removed.
+// ClosesOnPasswordChange reports whether a listener closes the connections whose password has been changed.
 func (c *Config) ClosesOnPasswordChange(listener string) bool {
 	return c.IsStrict() || c.ListenerSwitch(listener, closeOnPasswordChangeKey)
 }
@@ -199,7 +199,7 @@ func (c *Config) reportListenerWeaknesses(l *Listener, add func(key, format stri
 		return authenticates
 	}
 	if name := key(closeOnPasswordChangeKey); c.IsSet(name) && !c.ListenerSwitch(l.Name, closeOnPasswordChangeKey) {
-		add(name, "listener %s keeps the connections of deleted users open", at)
+		add(name, "listener %s keeps connections open after their password is changed", at)
 	}
 	if c.ListenerSwitch(l.Name, "barnabas.sasl.anonymous.enable") {
 		add(key("barnabas.sasl.anonymous.enable"), "listener %s serves clients that have not logged in", at)

@@ -54,7 +54,7 @@ func TestEachWeaknessNamesItsKeyAndStrictRejectsIt(t *testing.T) {
 		{"sasl.oauthbearer.jwks.endpoint.url=http://issuer/keys", "sasl.oauthbearer.jwks.endpoint.url", "without TLS", "sasl.enabled.mechanisms=OAUTHBEARER"},
 		{"barnabas.oauthbearer.unsecured.allowed=true", "barnabas.oauthbearer.unsecured.allowed", "unsigned tokens", "sasl.enabled.mechanisms=OAUTHBEARER"},
 		{"barnabas.sasl.anonymous.enable=true", "barnabas.sasl.anonymous.enable", "not logged in", ""},
-		{"barnabas.sasl.close.on.password.change=false", "barnabas.sasl.close.on.password.change", "deleted users", ""},
+		{"barnabas.sasl.close.on.password.change=false", "barnabas.sasl.close.on.password.change", "password is changed", ""},
 		{"listener.name.sasl_ssl.barnabas.tls.optional.enable=true", "listener.name.sasl_ssl.barnabas.tls.optional.enable", "without TLS", ""},
 		{"listener.name.sasl_ssl.barnabas.tls.optional.enable=TRUE", "listener.name.sasl_ssl.barnabas.tls.optional.enable", "without TLS", ""},
 		{"barnabas.sasl.anonymous.enable=True", "barnabas.sasl.anonymous.enable", "not logged in", ""},

@@ -297,6 +297,9 @@ func (c *Controller) replaceConfig(m *metadata.Image, budget *commandBudget, res
 		values[e.Name] = *e.Value
 	}
 	old := m.Config(resource.Type, resource.Name)
+	if err := metadata.CheckKeepsLoginSettings(resource, old, entries); err != nil {
+		return nil, err
+	}
 	for _, e := range metadata.KeptByReplacement(resource.Type, old, entries) {
 		values[e.Name] = *e.Value
 	}

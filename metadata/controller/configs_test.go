@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -78,7 +80,7 @@ func TestReplacementKeepsProtectiveSettings(t *testing.T) {
 	}
 }
 
-func TestReplacementKeepsWhatProtectsAListener(t *testing.T) {
+func TestReplacementThatLeavesOutALoginSettingIsRejected(t *testing.T) {
 	const prefix = "listener.name.a."
 	const trust = prefix + "ssl.truststore.location=a " + prefix + "ssl.truststore.password=b "
 	for _, tt := range []struct{ present, named, want string }{
@@ -93,17 +95,20 @@ func TestReplacementKeepsWhatProtectsAListener(t *testing.T) {
 		{present: "sasl.kerberos.principal.to.local.rules=a sasl.kerberos.ticket.renew.jitter=0", want: "sasl.kerberos.principal.to.local.rules"},
 		{present: prefix + "sasl.enabled.mechanisms=PLAIN", want: "sasl.enabled.mechanisms"},
 	} {
-		present := map[string]string{}
+		resource := metadata.ConfigResource{Type: metadata.BrokerResource}
+		var present []metadata.Record
 		for setting := range strings.FieldsSeq(tt.present) {
 			key, value, _ := strings.Cut(setting, "=")
-			present[key] = value
+			present = append(present, &metadata.ConfigRecord{Resource: resource, Name: key, Value: &value})
 		}
-		var kept []string
-		for _, e := range metadata.KeptByReplacement(metadata.BrokerResource, present, []metadata.ConfigEntry{{Name: tt.named}}) {
-			kept = append(kept, strings.TrimPrefix(e.Name, prefix))
-		}
-		if strings.Join(kept, " ") != tt.want {
-			t.Errorf("%+v: kept are %q", tt, kept)
+		entries := []metadata.ConfigEntry{{Name: cmp.Or(tt.named, "log.retention.ms"), Value: new("1")}}
+		records, results := New(Options{}).AlterConfigs(imageAfter(metadata.EmptyImage(), present),
+			metadata.AlterConfigs{Replacements: []metadata.ConfigReplacement{{Resource: resource, Entries: entries}}})
+		err := results[0].Err
+		namesKeys := strings.Contains(strings.ReplaceAll(fmt.Sprint(err), prefix, ""), ": "+strings.ReplaceAll(tt.want, " ", ", ")+". ")
+		isRejected := errors.Is(err, protocol.ErrInvalidRequest) && namesKeys && len(records) == 0
+		if (tt.want == "" && err != nil) || (tt.want != "" && !isRejected) {
+			t.Errorf("%+v: %d records, %v", tt, len(records), err)
 		}
 	}
 }

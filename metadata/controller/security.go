@@ -21,7 +21,8 @@ const (
 )
 
 // AlterUserScramCredentials changes credentials; see metadata.Store. A user that is named twice is rejected, whatever the
-// mechanisms. If there are several errors for a user, the first one is returned.
+// mechanisms. If there are several errors for a user, the first one is returned. A user that loses its last credential
+// also loses its delegation tokens, with which it could otherwise go on logging in.
 func (c *Controller) AlterUserScramCredentials(m *metadata.Image, deletions []metadata.ScramDeletion,
 	upsertions []metadata.ScramUpsertion) ([]metadata.Record, []metadata.UserResult) {
 	var users []string
@@ -48,6 +49,7 @@ func (c *Controller) AlterUserScramCredentials(m *metadata.Image, deletions []me
 		}
 	}
 	var out []metadata.Record
+	var deletedUsers []string
 	results := make([]metadata.UserResult, len(users))
 	budget := c.newBudget(m, nil)
 	for i, user := range users {
@@ -55,9 +57,18 @@ func (c *Controller) AlterUserScramCredentials(m *metadata.Image, deletions []me
 			errs[user] = budget.admitCredential(&r.ScramCredential)
 		}
 		results[i] = metadata.UserResult{User: user, Err: errs[user]}
-		if errs[user] == nil {
-			out = append(out, records[user])
+		if errs[user] != nil {
+			continue
 		}
+		out = append(out, records[user])
+		_, isDeletion := records[user].(*metadata.RemoveScramCredentialRecord)
+		hasBoth := m.ScramCredential(user, metadata.ScramSHA256) != nil && m.ScramCredential(user, metadata.ScramSHA512) != nil
+		if isDeletion && !hasBoth {
+			deletedUsers = append(deletedUsers, user)
+		}
+	}
+	for _, t := range m.TokensOfUsers(deletedUsers...) {
+		out = append(out, &metadata.RemoveDelegationTokenRecord{ID: t.ID})
 	}
 	return out, results
 }

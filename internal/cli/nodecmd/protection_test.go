@@ -263,6 +263,10 @@ func TestOnlyAChangeThatNamesItEndsTheDemandForCertificates(t *testing.T) {
 		{Name: prefix + "enabled.protocols", Value: new("TLSv1.2")}}
 	results, err := kadm.NewClient(n.client()).AlterBrokerConfigsState(t.Context(), change, 1)
 	f.must(err)
+	expectMatch(t, "log in: "+prefix+"client.auth, "+prefix+"truststore.location. .*barnabas config delete broker", results[0].ErrMessage)
+	expectDemand()
+	results, err = kadm.NewClient(n.client()).AlterBrokerConfigs(t.Context(), change, 1)
+	f.must(err)
 	f.must(results[0].Err)
 	expectDemand()
 

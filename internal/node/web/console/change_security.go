@@ -116,7 +116,8 @@ func (v *pageRequest) changePassword() error {
 func (v *pageRequest) deleteUser() error {
 	name := v.r.URL.Query().Get("name")
 	c := userChangeForm("Delete the user", "/security/delete-user?"+queryOf("name", name))
-	c.Text, c.Destroys = fmt.Sprintf("The passwords of %s are deleted. Its ACLs and quotas stay.", name), true
+	c.Text = fmt.Sprintf("The passwords of %s are deleted, and its connections and delegation tokens end. Its ACLs and quotas stay.", name)
+	c.Destroys = true
 	c.Command = suggest.Command("barnabas user delete %s", name)
 	c.run = func() error {
 		have, err := v.existingUserMechanisms(name)

@@ -163,7 +163,6 @@ func (m *machine) settings() []string {
 	}
 	if w.has("revocation") {
 		set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-		set("barnabas.sasl.close.on.password.change", true)
 		set("super.users", "User:ANONYMOUS")
 		set("sasl.enabled.mechanisms", "SCRAM-SHA-256")
 		set("listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config", "org.apache.kafka.common.security.scram.ScramLoginModule required;")
