@@ -105,7 +105,7 @@ linters:
         text: 'Env\.FS'
         linters: [forbidigo]
       # The operator's configuration, declarations, keys and passwords. Config is loaded before there is a node.
-      - path: ^(internal/(config/(load|dormant|mounts)|base/keys/ring|client/(apply/(folders|read)|clientconf/(client|sasl)))|auth/read_file)\.go$
+      - path: ^(internal/(config/(load|dormant|mounts)|base/(keys/ring|textfile/textfile)|client/(apply/(folders|read)|clientconf/(client|sasl)))|auth/read_file)\.go$
         text: 'Env\.FS'
         linters: [forbidigo]
       # Checks of the operator's files, and of the paths for the audit log and telemetry.

@@ -102,7 +102,7 @@ func (r *profileReader) readFile(path string, depth int) error {
 		return err
 	}
 	file := profileFile{profileReader: r, depth: depth}
-	for i, line := range strings.Split(strings.TrimPrefix(string(data), "\ufeff"), "\n") {
+	for i, line := range strings.Split(string(data), "\n") {
 		if err := file.readLine(strings.TrimSpace(line)); err != nil {
 			return fmt.Errorf("%s:%d: %w", path, i+1, err)
 		}

@@ -238,6 +238,10 @@ func (o *Options) load() (*loadedStores, error) {
 	if err := o.loadTrust(m, asksClients || o.VerifiesServers); err != nil {
 		return nil, err
 	}
+	if m.roots == nil && o.ClientAuth == "required" {
+		return nil, errors.New("ssl.client.auth=required needs a trust store: without one, a certificate of any public CA would log in. " +
+			"Set ssl.truststore.location to the file of your CA, or to that of the system's CAs")
+	}
 	if m.roots == nil {
 		if m.roots, err = x509.SystemCertPool(); err != nil {
 			return nil, fmt.Errorf("the system's CAs: %w", err)

@@ -17,10 +17,10 @@ import (
 )
 
 // A JAAS file that is passed in KAFKA_OPTS, as to Apache's brokers. It has a section for one listener, a section for all
-// others, and the test also sets a key for one mechanism, which takes precedence over both.
+// others, and the test also sets a key for one mechanism, which takes precedence over both. The file has a byte order mark.
 func TestAJAASFileHoldsTheUsersOfListeners(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "kafka_server_jaas.conf")
-	err := os.WriteFile(path, []byte(`
+	err := os.WriteFile(path, []byte("\ufeff"+`
 // users of all listeners
 KafkaServer {
     org.apache.kafka.common.security.plain.PlainLoginModule required

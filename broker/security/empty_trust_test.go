@@ -31,7 +31,9 @@ func TestEmptyInlineTrustStoreIsRejectedWhereItIsUsed(t *testing.T) {
 			t.Errorf("%s: %v", listener, err)
 		}
 		for _, valid := range []string{"", empty + " ssl.truststore.location=file"} {
-			if err := open(httpsConfig(t, t.TempDir(), valid), listener); err != nil {
+			err := open(httpsConfig(t, t.TempDir(), valid), listener)
+			wouldTrustPublicCAs := valid == "" && listener == "FIRST" // it requires certificates
+			if (err != nil) != wouldTrustPublicCAs || (err != nil && !strings.Contains(err.Error(), "needs a trust store")) {
 				t.Errorf("%s with %q: %v", listener, valid, err)
 			}
 		}

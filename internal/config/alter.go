@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"github.com/barnabas-broker/barnabas/acl"
 	"maps"
 	"slices"
 	"strconv"
@@ -174,6 +175,9 @@ func (c *Config) ValidateBroker(values map[string]string, perBroker bool) error 
 				return bad("%s", invalidValueError(name, values[name], errors.New(reason)))
 			}
 		}
+	}
+	if err := acl.CheckNewMembers(values[PrincipalGroupsKey], acl.MistakenMembers(c.text(PrincipalGroupsKey))); err != nil {
+		return bad("%s: %s", PrincipalGroupsKey, err)
 	}
 	next := *c
 	if perBroker {

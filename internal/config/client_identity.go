@@ -38,12 +38,12 @@ func (c *Config) checkClientIdentity(fail func(key, format string, args ...any))
 		if !c.ListenerSwitch(l.Name, CertificateLoginKey) {
 			continue
 		}
-		clientAuthKey := listenerPrefix + lower(l.Name) + ".ssl.client.auth"
+		ownClientAuthKey := listenerPrefix + lower(l.Name) + ".ssl.client.auth"
 		switch {
 		case l.Protocol != SaslSSL || l.Controller:
 			fail(key(CertificateLoginKey), "needs a listener with SASL_SSL that is not a controller listener")
-		case !c.IsSet(clientAuthKey) || strings.EqualFold(value("ssl.client.auth"), "none"):
-			fail(key(CertificateLoginKey), "the listener asks for no certificate: set %s=requested", clientAuthKey)
+		case !c.IsSet(ownClientAuthKey) || strings.EqualFold(value("ssl.client.auth"), "none"):
+			fail(key(CertificateLoginKey), "the listener asks for no certificate: set %s=requested", ownClientAuthKey)
 		case c.trustsSystemCAs(&l):
 			fail(key(CertificateLoginKey), "a certificate of any public CA would log in: set ssl.truststore.location")
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/config/imageenv"
 )
 
@@ -46,7 +47,7 @@ func VariableSettings(environ []string) (settings []string) {
 // propertyValue returns the value that Apache Kafka reads after another image has written v to a properties file: a
 // backslash begins an escape or continues a line. The error has no part of the value.
 func (v keyVariable) propertyValue() (string, error) {
-	props, err := parsePropertiesUTF8([]byte("key=" + v.value))
+	props, err := properties.ParseText([]byte("key=" + v.value))
 	if err != nil {
 		return "", err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/config/imageenv"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
@@ -57,6 +58,15 @@ func (o Options) withDefaults() Options {
 		o.Geteuid = os.Geteuid
 	}
 	return o
+}
+
+// readText reads a file that the configuration names, in the encoding that its byte order mark selects.
+func (o Options) readText(path string) ([]byte, error) {
+	data, err := o.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return textfile.Decode(data, textfile.AsIs)
 }
 
 func (o Options) getenv(name string) string {
@@ -109,7 +119,7 @@ func load(o Options) (*loader, error) {
 	source := o
 	var container *imageenv.Container
 	if o.MapEnvironment {
-		container = imageenv.Open(o.Environ, o.File, imageenv.Files{ReadFile: o.ReadFile, ReadDir: o.ReadDir})
+		container = imageenv.Open(o.Environ, o.File, imageenv.Files{ReadFile: o.readText, ReadDir: o.ReadDir})
 		o.Environ, o.File = container.Environ(), container.ServerProperties
 	}
 	l := &loader{o: o, container: container, mounts: table, volumes: volumes, c: &Config{
@@ -226,6 +236,7 @@ func (l *loader) collect() error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", l.o.File, err)
 		}
+		l.checkFileIsUnderstood(props)
 		for _, p := range props {
 			l.set(Setting{Name: p.Name, Value: p.Value, File: l.o.File, Line: p.Line})
 		}
@@ -393,6 +404,10 @@ func (l *loader) reportUnknownKey(s Setting) {
 		return
 	}
 	if isPluginKey(s.Name) || s.Name == "enable.fips" || s.File == FromEnvironment {
+		return
+	}
+	if key := disguisedAccessKey(s.Name); key != "" {
+		l.reject(Setting{File: s.File, Line: s.Line}, "the key "+key+" is written with invisible characters, so it would have no effect. Type the line again")
 		return
 	}
 	if len(s.Name) >= minKeyLineLength && !strings.Contains(s.Name, ".") {

@@ -36,7 +36,8 @@ const markdownHead = `# Configuration
 Keys, types, defaults and ranges are Apache Kafka 3.9's, with those that 4.0 to 4.4 added; a file written for
 Kafka 0.8.2 to 4.x is read as it is. Our own keys begin with ` + "`barnabas.`" + `. An unknown key
 is reported with its line and the most similar known key. A value that is not valid stops the start
-before any port opens.
+before any port opens, and so does a file in which no key is known. A byte order mark selects
+UTF-8 or UTF-16; without one, the file is ISO-8859-1.
 
 The order of precedence is: dynamic for this broker, dynamic for all brokers, command line, environment
 (in containers), file, default. ` + "`listener.name.<listener>.<key>`" + `, with the listener's name in lower case,

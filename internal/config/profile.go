@@ -65,6 +65,7 @@ func (c *Config) Weaknesses() []Weakness {
 	}
 	c.reportControllerWeaknesses(add)
 	c.reportUncheckedHostNames(add)
+	c.reportUnreachedRestrictions(add)
 	c.reportStoreWeaknesses(add)
 	a := c.broker.Authorization
 	if a.ClassName == "" {

@@ -75,7 +75,8 @@ func TestEachWeaknessNamesItsKeyAndStrictRejectsIt(t *testing.T) {
 			t.Errorf("%s: strict says %v", overrides, err)
 		}
 	}
-	for _, w := range weaknesses(t, "listeners=PLAINTEXT://127.0.0.1:9092", "security.inter.broker.protocol=PLAINTEXT", "authorizer.class.name=") {
+	for _, w := range weaknesses(t, "listeners=PLAINTEXT://127.0.0.1:9092", "security.inter.broker.protocol=PLAINTEXT", "authorizer.class.name=",
+		"ssl.client.auth=none") {
 		if !w.Local {
 			t.Errorf("on loopback: %+v", w)
 		}

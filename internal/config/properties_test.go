@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
@@ -72,7 +73,7 @@ func FuzzParseProperties(f *testing.F) {
 	f.Add([]byte("a=b\\\n c\n# d\ne\\u0041:f"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		defer fuzzcost.Bound(t, len(data), 64)()
-		_, _ = parsePropertiesUTF8(data)
+		_, _ = properties.ParseText(data)
 		props, err := ParseProperties(data)
 		if err != nil {
 			return

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 )
 
 // Class names of config providers.
@@ -147,11 +149,11 @@ func newFileProvider(o Options, allowed []string) provider {
 			return "", errNotFound
 		}
 		if files[path] == nil {
-			data, err := o.ReadFile(path)
+			data, err := o.readText(path) // Kafka reads these properties as UTF-8
 			if err != nil {
 				return "", fmt.Errorf("could not read properties from file %s: %w", path, err)
 			}
-			props, err := parsePropertiesUTF8(data)
+			props, err := properties.ParseText(data)
 			if err != nil {
 				return "", fmt.Errorf("%s: %w", path, err)
 			}
@@ -182,7 +184,7 @@ func newDirectoryProvider(o Options, allowed []string) provider {
 			if e.Name() != key || e.IsDir() {
 				continue
 			}
-			data, err := o.ReadFile(filepath.Join(path, key))
+			data, err := o.readText(filepath.Join(path, key))
 			if err != nil {
 				return "", fmt.Errorf("could not read file %s: %w", filepath.Join(path, key), err)
 			}

@@ -12,8 +12,9 @@ import (
 
 // referencePattern matches a reference to a config provider, and captures the provider's name. It is stricter than variablePattern,
 // because it also applies without config.providers, where a password may have $ and braces. It stops at a quote, because
-// two passwords of one JAAS line could otherwise form a reference together.
-var referencePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$\{([\w.-]+):[^}"]*\}`) })
+// two passwords of one JAAS line could otherwise form a reference together. It allows spaces, as in ${ env:NAME },
+// because no provider resolves that form.
+var referencePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$\{\s*([\w.-]+)\s*:[^}"]*\}`) })
 
 // The reasons quote nothing of the value, because the text that looks like a reference may be a part of a password.
 const (

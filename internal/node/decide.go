@@ -99,6 +99,7 @@ func decideWithoutKeys(ctx context.Context, opts Options, mode ProbeMode, readsD
 	d.reject("storage", log.CheckDirs(opts.Env.FS, b.LogDirs, d.NodeID))
 	d.reject("security", opts.Config.CheckSecrets())
 	d.reject("security", d.checkProtection(opts.Env.FS, opts.Config))
+	d.reject("acl", d.checkGroupMembers(opts.Config))
 	if len(d.Rejections) > 0 && mode == ProbeUntilResponse {
 		mode = ProbeNever // no response could make the node start
 	}

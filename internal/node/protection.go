@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"github.com/barnabas-broker/barnabas/acl"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -32,6 +33,8 @@ type protectionFile struct {
 	State      protection.State  `json:"state"`
 	Stored     protection.Stored `json:"stored"`
 	Retention  *retentionState   `json:"retention,omitempty"` // nil on a dedicated controller, and in the file of an earlier version
+	// MistakenMembers are those of the file's barnabas.acl.principal.groups. The field is nil if an earlier version has written the file.
+	MistakenMembers []acl.MistakenMember `json:"mistakenMembers"`
 }
 
 // readProtection returns the newest file of the directories, or nil. A damaged one is an error only if there is no other.
@@ -80,6 +83,22 @@ func (d *Decisions) checkProtection(fsys env.FS, c *config.Config) (err error) {
 		return fmt.Errorf("%w. The JAAS file cannot be read, which may be the cause", err)
 	}
 	return err
+}
+
+// checkGroupMembers rejects a file that adds a member to a group that can match no client. An earlier version has not noted the members
+// of its last run, so all of them count as being in force. Otherwise the node could not start after its upgrade.
+func (d *Decisions) checkGroupMembers(c *config.Config) error {
+	var inForce []acl.MistakenMember
+	if d.lastRun != nil {
+		inForce = d.lastRun.MistakenMembers
+		if inForce == nil {
+			return nil
+		}
+	}
+	if err := acl.CheckNewMembers(c.Broker().Authorization.PrincipalGroups, inForce); err != nil {
+		return fmt.Errorf("%s: %w", config.PrincipalGroupsKey, err)
+	}
+	return nil
 }
 
 func (d *Decisions) compareWithLastRun(c *config.Config, stored protection.Stored) (err error) {
@@ -203,6 +222,7 @@ func (n *Node) writeProtection(file *protectionFile, image *metadata.Image, jaas
 	file.Stored.JAASFile = jaas
 	file.State = protection.Of(n.opts.Config, file.Stored)
 	file.Retention = n.retentionStateOf(image)
+	file.MistakenMembers = append([]acl.MistakenMember{}, acl.MistakenMembers(n.opts.Config.Broker().Authorization.PrincipalGroups)...)
 	if after, _ := json.Marshal(file); !bytes.Equal(before, after) {
 		file.Generation++
 	}

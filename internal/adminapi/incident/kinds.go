@@ -51,6 +51,7 @@ const (
 	KindMetadataBudget  Kind = "metadata-budget"
 	KindMemory          Kind = "memory"
 	KindOpenZnodes      Kind = "znodes"
+	KindMembers         Kind = "members"
 	KindPlacement       Kind = "placement"
 	KindFewReplicas     Kind = "few-replicas"
 	KindSoleCopy        Kind = "sole-copy"
@@ -246,6 +247,8 @@ var table = []Row{
 	{Kind: KindOpenZnodes, Severity: Notice, // the repair needs rolling restarts, which wait for a healthy cluster
 		Meaning: "Every client of ZooKeeper can change the metadata.",
 		Guide:   "guides/run-on-zookeeper.md#protect-the-znodes-of-an-existing-cluster"},
+	{Kind: KindMembers, Severity: Notice, // the repair of a file needs rolling restarts too
+		Meaning: "A member of `barnabas.acl.principal.groups` can match no client, so a Deny for its group misses it."},
 	{Kind: KindPlacement, Severity: Notice, LogAfter: restartTime,
 		Meaning: "The loss of one rack or machine would stop writes."},
 	{Kind: KindFewReplicas, Severity: Notice, NeedsAllBrokers: true, LogAfter: restartTime,

@@ -5,13 +5,13 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 )
 
 // Ring is a list of keys, newest first.
@@ -68,12 +68,7 @@ func ReadFile(path string) (Ring, error) {
 }
 
 func readFile(path string) (ring Ring, text []byte, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer f.Close() //nolint:errcheck // read only
-	if text, err = io.ReadAll(io.LimitReader(f, maxRingBytes+1)); err != nil {
+	if text, err = textfile.Read(path, maxRingBytes, textfile.AsIs); err != nil {
 		return nil, nil, err
 	}
 	if ring, err = parseRing(text); err != nil {

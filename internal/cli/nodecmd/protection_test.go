@@ -95,6 +95,23 @@ const (
 	denyContractors = "acl create --deny-principal Group:contractors --operation All --topic salaries"
 )
 
+func TestFileThatAddsAMistakenMemberStops(t *testing.T) {
+	t.Parallel()
+	const mistaken = contractors + ",User:carl"
+	f := files{t, t.TempDir()}
+	n := startWithOrders(t, 0, withAuthorizer, "super.users=User:ANONYMOUS", "log.dirs="+f.path("a"), contractors)
+	n.expectRejection("a | separates members", mistaken)
+
+	// An earlier version has accepted the member, and has not noted it.
+	noted, err := os.ReadFile(f.path("a/.barnabas-protection"))
+	f.must(err)
+	f.write("a/.barnabas-protection", strings.Replace(string(noted), `,"mistakenMembers":[]`, "", 1))
+	n.restart(mistaken)
+	n.restart()
+	expectMatch(t, "User:eve,User:carl", n.advice(incident.KindMembers).Detail)
+	n.expectRejection("user:dora", mistaken+"|user:dora")
+}
+
 func TestStartThatVoidsADenyStops(t *testing.T) {
 	t.Parallel()
 	f := files{t, t.TempDir()}

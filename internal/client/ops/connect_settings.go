@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf16"
 
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -31,7 +31,7 @@ type ClientSettings struct {
 // Settings returns texts that can be pasted.
 func (l Login) Settings() []ClientSettings {
 	address, security, password := cmp.Or(l.Address, "HOST:PORT"), cmp.Or(l.Protocol, "SASL_SSL"), cmp.Or(l.Password, "PASSWORD")
-	jaas := escapeProperty(fmt.Sprintf("org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;", l.User, password))
+	jaas := properties.Escape(fmt.Sprintf("org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;", l.User, password))
 	common := []string{"bootstrap.servers=" + address, "security.protocol=" + security, "sasl.mechanism=" + l.Mechanism}
 	java := append(slices.Clone(common), "sasl.jaas.config="+jaas)
 	librdkafka := append(slices.Clone(common), "sasl.username="+strings.NewReplacer("\n", `\n`, "\r", `\r`).Replace(l.User), "sasl.password="+password)
@@ -64,19 +64,6 @@ func (l Login) Hints() (hints []string) {
 		hints = append(hints, "ca.pem is the certificate of the brokers' authority.")
 	}
 	return hints
-}
-
-// escapeProperty writes a value for a properties file, which Java reads as Latin-1.
-func escapeProperty(value string) string {
-	var b strings.Builder
-	for _, unit := range utf16.Encode([]rune(strings.ReplaceAll(value, `\`, `\\`))) {
-		if unit > '~' {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		} else {
-			b.WriteByte(byte(unit))
-		}
-	}
-	return b.String()
 }
 
 // FindSASLListener returns the address and the security protocol of a broker's listener for logins, or empty strings. It needs

@@ -19,7 +19,8 @@ func (w *Watch) checkLocalState(now time.Time) []incident.Incident {
 	if w.IsControllerOnly {
 		return found
 	}
-	found = slices.Concat(found, w.checkZnodes(), w.checkOpenZnodes(), w.checkMetadataBudget(), w.checkSettingsDrift(), w.checkInternalTopics(),
+	found = slices.Concat(found, w.checkZnodes(), w.checkOpenZnodes(), w.checkGroupMembers(),
+		w.checkMetadataBudget(), w.checkSettingsDrift(), w.checkInternalTopics(),
 		w.markAsThisBroker(w.checkDirs(), w.checkDiskSpace(), w.checkOffline(), w.checkCertificates(now), w.checkBudget()),
 		w.markAsThisBroker(w.checkClosedListeners(), w.checkLosses()), w.checkInternalCleanup(),
 		w.markAsThisBroker(w.checkReplicaCount(), w.checkLastingPools(), w.checkBatchSize()),

@@ -373,7 +373,7 @@ func TestGroupsOfPrincipalsTravelAsTheirMembers(t *testing.T) {
 	source, target := startWithPermissions(t)
 	const define = "config set cluster barnabas.acl.principal.groups="
 	target.run(define + "guests=User:own;ops=User:own")
-	source.run(define + "guests=User:bob;ops=User:alice|User:*")
+	source.run(define + "guests=User:bob;ops=User:alice")
 	source.run("acl create --operation Read --topic orders --deny-principal Group:guests --allow-principal Group:ops")
 	target.awaitACLs("User:bob", "DENY READ")
 	target.awaitACLs("User:alice", "ALLOW READ")

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 // addLogins gives our broker, from its next start, a listener at which alice logs in. She is a super user at this broker
@@ -186,4 +187,16 @@ func (c *mixedCluster) checkTokens(address string, ask func(kmsg.Request) kmsg.R
 	if all := described(); len(all) != 0 {
 		c.Errorf("after its removal: %+v", all)
 	}
+
+	// The controller deletes a SCRAM credential and leaves the user's tokens, so our broker removes them.
+	alter := func(deletions []kadm.DeleteSCRAM, upsertions []kadm.UpsertSCRAM) {
+		done, err := kadm.NewClient(admin).AlterUserSCRAMs(c.Context(), deletions, upsertions)
+		if err != nil || done.Error() != nil {
+			c.Fatal(err, done)
+		}
+	}
+	alter(nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "alice-secret"}})
+	c.expect(ask(&kmsg.CreateDelegationTokenRequest{}), protocol.None)
+	alter([]kadm.DeleteSCRAM{{User: "alice", Mechanism: kadm.ScramSha256}}, nil)
+	testkit.Eventually(c.T, "the token of the deleted user to go", func() bool { return len(described()) == 0 }, testkit.Within(cluster.WaitTimeout))
 }

@@ -9,13 +9,13 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
 
@@ -30,7 +30,7 @@ const (
 func newTransport(caFile string, hostRule tlsconf.HostRule) (*http.Transport, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if caFile != "" {
-		pem, err := os.ReadFile(caFile)
+		pem, err := textfile.Read(caFile, 16<<20, textfile.AsIs)
 		if err != nil {
 			return nil, err
 		}
