@@ -247,7 +247,8 @@ func TestListenerOpensWithItsDynamicSettings(t *testing.T) {
 	expectName("old")
 
 	// A login that only a dynamic setting asks for is remembered too.
-	n.restart("inter.broker.listener.name=PLAINTEXT")
+	n.command(1, "config set broker 1 listener.name.ssl.ssl.client.auth=required", "needs a trust store")
+	n.restart("inter.broker.listener.name=PLAINTEXT", "ssl.truststore.type=PEM", "ssl.truststore.location="+f.write("ca", string(ca.Certificate())))
 	n.command(0, "config set broker 1 listener.name.ssl.ssl.client.auth=required")
 	n.expectRejection("listener:SSL", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:PLAINTEXT")
 	n.restart()
