@@ -117,7 +117,7 @@ linters:
         text: 'Env\.FS'
         linters: [forbidigo]
       # ZooKeeper, Kerberos and LDAP need servers that no simulation has.
-      - path: ^(zkstore/|auth/(kerberos|ldap)/|internal/node/zookeeper(_copy|_move)?\.go$)
+      - path: ^(zkstore/|auth/(kerberos|ldap)/|internal/node/zookeeper(_copy|_lost_logs|_move)?\.go$)
         linters: [forbidigo]
       # The import reads Apache Kafka's files, and checks that its brokers have stopped.
       - path: ^internal/node/kraft\.go$

@@ -49,6 +49,15 @@ func (m *Manager) NoteAbsentDirs(ids []protocol.UUID) {
 	m.absentDirs = ids
 }
 
+// HasNoTrace reports whether a partition has no log, and nothing shows that it had one. [Manager.CheckAbsent] lets such a partition begin
+// with an empty log.
+func (m *Manager) HasNoTrace(tp protocol.TopicPartition) bool {
+	isAnyDirOffline := len(m.onlineDirs()) < len(m.dirs)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return !isAnyDirOffline && m.logs[tp] == nil && m.broken[tp] == nil && m.absent[tp] == nil
+}
+
 // CheckAbsent returns an error if a partition that has no log must not be given an empty one, because its records may be
 // in a directory that is now missing or offline. Call it for partitions that existed before this broker started. A nil
 // result means that the partition had no records on this broker.

@@ -134,6 +134,7 @@ func (m *Manager) wakeBackground() {
 // RunRetention applies the retention settings to all current logs. A future log gets its start offset when it is swapped in.
 func (m *Manager) RunRetention() {
 	for _, l := range m.currentLogs() {
+		l.removeOldCutFiles()
 		// The cleaner applies retention to compacted logs, so that segments are not deleted while they are being compacted.
 		if l.isEmpty() || l.config.Load().Compact {
 			continue

@@ -109,6 +109,9 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 			if offset, needed := c.offsetOf(l); needed {
 				add(tp, offset, l.gapsBelow.Load())
 			}
+			if c == d.highWatermarks && l.hasLeaderAcks.Load() {
+				add(withPrefix(leaderAcksPrefix, tp), 0, 0)
+			}
 			if c == d.recoveryPoints {
 				entries = l.storedBounds().appendEntries(entries, tp, (*l.segments.Load())[0].baseOffset)
 				entries = l.appendDenseEntry(entries)

@@ -79,15 +79,8 @@ func TestSegmentTruncatedAfterCleanStop(t *testing.T) {
 		}
 		m := testManager(t, dir, nil)
 		l := m.Get(testPartition)
-		l.RaiseHighWatermark(l.LogEndOffset(), l.LeaderEpoch())
-		if end := l.LogEndOffset(); end >= 30 || end < 15 {
-			t.Errorf("log end offset %d with a segment cut at %d", end, size)
-		}
-		wantRange(t, readAll(t, l, 1<<20), 0, l.LogEndOffset())
+		wantHoles(t, l, 30, OffsetRange{15 + size/400*3, 30})
 		wantHealthy(t, m)
-		if info := mustAppend(t, l, testBatch(t, 1, 10, 1000)); info.FirstOffset != l.LogEndOffset()-1 {
-			t.Errorf("appended at %d", info.FirstOffset)
-		}
 	}
 }
 
@@ -103,10 +96,7 @@ func TestLastSegmentWithEarlierOffsetsHidesNoOtherSegments(t *testing.T) {
 	noError(t, os.WriteFile(last, first[:size], 0o644))
 	base, _, _ := parseSegmentName(filepath.Base(last))
 	l := testManager(t, dir, nil).Get(testPartition)
-	if end := l.LogEndOffset(); end != base {
-		t.Fatalf("the log ends at %d, and its damaged segment begins at %d", end, base)
-	}
-	wantRange(t, readAll(t, l, 1<<20), 0, base)
+	wantHoles(t, l, 30, OffsetRange{base, 30})
 }
 
 func TestADirectoryOrADeadLinkForAFileTakesOnlyItsPartitionOffline(t *testing.T) {

@@ -51,7 +51,7 @@ func (l *Log) EachBatch(from int64, fn func(batch []byte) error) error {
 	return nil
 }
 
-// damageTolerantScan scans one segment's file from the start, verifying checksums and skipping damaged parts.
+// damageTolerantScan finds the batches with a valid checksum in one segment's file, also behind damaged parts.
 type damageTolerantScan struct {
 	file File
 	path string
@@ -68,44 +68,6 @@ const batchWalkWindow = 1 << 20
 
 func (w *damageTolerantScan) reset(file File, path string, size, next, end int64) {
 	*w = damageTolerantScan{file: file, path: path, size: size, next: next, end: end, window: w.window[:0]}
-}
-
-func (w *damageTolerantScan) run(fn func(batch []byte) error, damaged func(from, to int64, err error)) error {
-	var failure error // why the previous batch could not be read, or nil
-	for w.pos < w.size {
-		batch, last, err := w.verifiedBatchAt(w.pos)
-		size := int64(len(batch))
-		switch {
-		case isCorruptBatch(err):
-			if failure == nil {
-				failure = err
-			}
-			if w.pos, err = w.findNextBatchStart(w.pos + 1); err != nil {
-				return err
-			}
-			continue
-		case err != nil:
-			return err
-		}
-		first := int64(binary.BigEndian.Uint64(batch))
-		if failure != nil {
-			if first > w.next {
-				damaged(w.next, first, failure)
-			}
-			failure = nil
-		}
-		if last >= w.next {
-			if err := fn(batch); err != nil {
-				return err
-			}
-			w.next = last + 1
-		}
-		w.pos += size
-	}
-	if failure != nil && w.next < w.end {
-		damaged(w.next, w.end, failure)
-	}
-	return nil
 }
 
 // findNextBatchStart finds the next position at which a batch may begin. After damaged bytes, every position must be tried.

@@ -450,8 +450,8 @@ func (p *process) run() {
 		return
 	}
 	p.checkSynced("a start", 0, "/")
-	if losses := p.m.Losses(); len(losses) > 0 && !p.has["truncate"] { // see Loss
-		p.fail(p.parts[0], violationf("the start reports a loss", "%+v", losses))
+	if damage := p.m.Damage(); len(damage) > 0 {
+		p.fail(p.parts[0], violationf("the start reports damage", "%+v", damage))
 	}
 	p.failWith = nil
 	for _, part := range p.parts {

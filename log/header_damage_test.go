@@ -64,7 +64,7 @@ func restartDamaged(t *testing.T, stop stopKind, indexInterval int64, write func
 	return l
 }
 
-func TestBatchWithDamagedHeaderIsTruncated(t *testing.T) {
+func TestBatchWithDamagedHeaderIsNotServed(t *testing.T) {
 	offset := func(i int, offset uint64) func([][]byte) {
 		return func(b [][]byte) { binary.BigEndian.PutUint64(b[i], offset) }
 	}
@@ -99,6 +99,10 @@ func TestBatchWithDamagedHeaderIsTruncated(t *testing.T) {
 			for _, interval := range []int64{1, 1 << 20} { // the index has the last batch, or none
 				t.Run(fmt.Sprintf("%s, %s, index interval %d", tt.name, stop, interval), func(t *testing.T) {
 					l := restartDamaged(t, stop, interval, write, tt.damage)
+					if stop != powerCutStop { // after the power cut, nothing shows that the batch was synced
+						wantHoles(t, l, 30, OffsetRange{tt.end, 30})
+						return
+					}
 					if l.LogEndOffset() != tt.end {
 						t.Fatalf("the log ends at %d, want %d", l.LogEndOffset(), tt.end)
 					}
@@ -110,7 +114,9 @@ func TestBatchWithDamagedHeaderIsTruncated(t *testing.T) {
 	}
 	for _, stop := range all {
 		l := restartDamaged(t, stop, 1<<20, write, length(8, func(size int) int { return 2 * size }))
-		if l.Size() != 8*int64(len(testBatch(t, 3, 100, 1000))) {
+		if stop != powerCutStop {
+			wantHoles(t, l, 30, OffsetRange{24, 27})
+		} else if l.Size() != 8*int64(len(testBatch(t, 3, 100, 1000))) {
 			t.Errorf("%s: the log keeps a batch whose length includes the next one", stop)
 		}
 	}
@@ -204,17 +210,17 @@ func TestFollowerRejectsOverlappingBatchesOfOneFetch(t *testing.T) {
 	}
 }
 
-// A batch with offsets of the next segment is either damaged, or was truncated and has come back. Only damage costs the
+// A batch with offsets of the next segment is either damaged, or was truncated and has come back. Neither costs the
 // segments after it.
 func TestOffsetsOfTheNextSegment(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		offsets []uint64 // of the batches in the first segment; the second one has the offsets 9 to 11
-		end     int64
+		holes   []OffsetRange
 	}{
-		{"damaged", []uint64{0, 1 << 20, 6}, 3},
-		{"truncated", []uint64{6, 9, 12}, 12},
-		{"truncated after a gap", []uint64{0, 20, 23}, 12},
+		{"damaged", []uint64{0, 1 << 20, 6}, []OffsetRange{{3, 6}}},
+		{"truncated", []uint64{6, 9, 12}, nil},
+		{"in the place of synced batches", []uint64{0, 20, 23}, []OffsetRange{{3, 9}}},
 	} {
 		fsys := newFaultyFS()
 		options := func(o *ManagerOptions) { o.FS = fsys }
@@ -232,8 +238,9 @@ func TestOffsetsOfTheNextSegment(t *testing.T) {
 			return segment
 		})
 		fsys.Remove("/d/t-0/" + segmentName(0, indexSuffix)) // so the start reads the segment
-		if end := testManager(t, "/d", options).Get(testPartition).LogEndOffset(); end != tt.end {
-			t.Errorf("%s: the log ends at %d, want %d", tt.name, end, tt.end)
+		l = testManager(t, "/d", options).Get(testPartition)
+		if end, holes := l.LogEndOffset(), holesOf(l); end != 12 || !slices.Equal(holes, tt.holes) {
+			t.Errorf("%s: the log ends at %d, and has the holes %v", tt.name, end, holes)
 		}
 	}
 }

@@ -56,6 +56,7 @@ type journalFile struct {
 	salt       uint64
 	size       int64               // where the next frame begins
 	newest     *journalFrame       // the last frame of the present use, which may still be under way; nil if there is none
+	unsynced   uint64              // sequence of the oldest frame of the present use that is under way or has failed; 0 if there is none
 	firstFrame uint64              // sequence of the first frame since the file was last filled with zeros; 0 if there is none
 	usedSize   int64               // how far frames have reached since then
 	handles    []File              // open, and not used by a frame now

@@ -218,7 +218,7 @@ func (j *journal) emptyFile(f *journalFile) error {
 	if erasedSize > 0 {
 		f.firstFrame, f.usedSize, f.mustErase = 0, 0, false
 	}
-	f.logs, f.voidedBy, f.newest = nil, nil, nil
+	f.logs, f.voidedBy, f.newest, f.unsynced = nil, nil, nil, 0
 	f.isFull, f.isFree = false, true
 	return nil
 }

@@ -1,6 +1,8 @@
 package log
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"hash/crc32"
 
@@ -22,9 +24,11 @@ import (
 //	0  CRC-32C     4   covers the salt and the rest of the frame, so frames from an earlier use of the file are invalid
 //	4  length      4   size of the records in bytes
 //	8  sequence    8   counts the frames of all files, and so gives the order in which the files are read
-//	16 records         followed by zeros up to the end of the block
+//	16 records
+//	   unsynced    8   all frames with a lower sequence were synced when this one began. The length includes it. It may be absent
 //
-// The first invalid frame ends the file. No later frame was acknowledged, because a frame counts only after those before it are synced.
+// Zeros follow up to the end of the block. A power cut can tear a frame and keep later ones that were under way at the same time. The
+// field unsynced distinguishes that from damage to a frame that was acknowledged; see journal_damage.go.
 // A record holds batches of one log:
 //
 //	0  length      4   size of the batches in bytes
@@ -40,6 +44,7 @@ const (
 	journalHeaderSize      = 24
 	journalFrameHeaderSize = 16
 	journalRecordSize      = 32 // size of a record without its batches
+	journalTrailerSize     = 8  // the field unsynced
 	journalVoids           = 1 << 31
 
 	journalMagicV1      = "BNJOUR01"
@@ -60,6 +65,11 @@ type journalRecord struct {
 	offset  int64
 	batches []byte
 	isV1    bool
+
+	sequence uint64 // of its frame; 0 in version 1
+	lostEnd  int64  // if the record is damaged, it has no batches, and this is the offset at which they ended
+	// followsSynced says that all frames before this record's were synced. The log then had all offsets below offset on the disk.
+	followsSynced bool
 }
 
 // journalContent is what a start finds in one file of the journal.
@@ -67,6 +77,10 @@ type journalContent struct {
 	isV1        bool
 	first, last uint64 // the sequences of the first and the last frame; in version 1, first is the generation
 	records     []journalRecord
+
+	unsynced     uint64 // the highest value of that field in the valid frames
+	invalid      []invalidFrame
+	hasBadHeader bool
 }
 
 // putJournalHeader writes the header to the beginning of a block.
@@ -99,48 +113,94 @@ func sealJournalFrame(frame []byte, salt, sequence uint64, blockSize int) []byte
 
 func roundUp(size, blockSize int) int { return (size + blockSize - 1) / blockSize * blockSize }
 
-func journalChecksum(salt uint64, b []byte) uint32 {
+// journalSeed returns the checksum of a salt, with which the checksum of each frame begins.
+func journalSeed(salt uint64) uint32 {
 	var s [8]byte
 	binary.BigEndian.PutUint64(s[:], salt)
-	return crc32.Update(crc32.Checksum(s[:], progressTable), progressTable, b)
+	return crc32.Checksum(s[:], progressTable)
 }
 
-// parseJournal returns the valid records of a file. A file without a valid header has none: the process ended while it prepared the file.
-func parseJournal(b []byte) (c journalContent) {
-	hasHeader := func(magic string, size int) bool {
-		return len(b) >= size && string(b[:len(magic)]) == magic && crc32.Checksum(b[:size-4], progressTable) == binary.BigEndian.Uint32(b[size-4:])
+func journalChecksum(salt uint64, b []byte) uint32 {
+	return crc32.Update(journalSeed(salt), progressTable, b)
+}
+
+// parseJournal returns the records in the valid frames of a file, also in those behind an invalid frame or header.
+func parseJournal(b []byte) journalContent {
+	hasChecksum := func(size int) bool {
+		return len(b) >= size && crc32.Checksum(b[:size-4], progressTable) == binary.BigEndian.Uint32(b[size-4:])
 	}
-	if hasHeader(journalMagicV1, journalHeaderSizeV1) {
+	if hasChecksum(journalHeaderSizeV1) && bytes.HasPrefix(b, []byte(journalMagicV1)) {
 		return parseJournalV1(b)
 	}
-	if !hasHeader(journalMagic, journalHeaderSize) {
-		return c
+	if !hasChecksum(journalHeaderSize) {
+		return parseJournalWithoutHeader(b)
 	}
 	salt, blockSize := binary.BigEndian.Uint64(b[8:]), int(binary.BigEndian.Uint32(b[16:]))
-	if blockSize < journalHeaderSize {
-		return c
+	if !bytes.HasPrefix(b, []byte(journalMagic)) || blockSize < journalHeaderSize {
+		return journalContent{}
 	}
-	for pos := blockSize; pos <= len(b)-journalFrameHeaderSize; {
-		frame := b[pos:]
-		size := journalFrameHeaderSize + int64(binary.BigEndian.Uint32(frame[4:]))
-		if size > int64(len(frame)) || journalChecksum(salt, frame[4:size]) != binary.BigEndian.Uint32(frame) {
-			break
+	return parseJournalFrames(b, journalSeed(salt), blockSize)
+}
+
+// parseJournalFrames tries each block after the header that is not part of a valid frame.
+func parseJournalFrames(b []byte, seed uint32, blockSize int) (c journalContent) {
+	expected := blockSize // where the frame after the last valid one begins
+	for pos := blockSize; pos < len(b); {
+		frame, sequence := cutJournalFrame(b[pos:])
+		// Sequences begin at 1. Without that check, one salt in four billion would make the zeros of a new file a valid frame. The
+		// limit on the size keeps the search through old frames and their batches cheap.
+		isPossible := sequence > c.last && (pos == expected || len(frame) <= 2*maxRoundSize)
+		if !isPossible || crc32.Update(seed, progressTable, frame[4:]) != binary.BigEndian.Uint32(frame) {
+			pos += blockSize
+			continue
 		}
-		// Sequences begin at 1. Without this check, one salt in four billion would make the zeros of a new file a valid frame.
-		sequence := binary.BigEndian.Uint64(frame[8:])
-		if sequence <= c.last {
-			break
+		switch {
+		case c.last > 0 && sequence > c.last+1:
+			c.invalid = append(c.invalid, invalidFrame{sequence: c.last + 1, bytes: b[expected:pos]})
+		case c.last == 0 && sequence > 1 && pos > expected:
+			c.invalid = append(c.invalid, invalidFrame{sequence: sequence - 1, bytes: b[expected:pos]})
 		}
-		if c.first == 0 {
-			c.first = sequence
+		c.first, c.last = cmp.Or(c.first, sequence), sequence
+		records, trailer := cutJournalRecords(frame, sequence)
+		c.records = append(c.records, records...)
+		if len(trailer) == journalTrailerSize {
+			c.unsynced = max(c.unsynced, binary.BigEndian.Uint64(trailer))
 		}
-		c.last = sequence
-		for r, rest, ok := cutJournalRecord(frame[journalFrameHeaderSize:size]); ok; r, rest, ok = cutJournalRecord(rest) {
-			c.records = append(c.records, r)
+		pos += roundUp(len(frame), blockSize)
+		expected = pos
+	}
+	// What follows the last valid frame is normally zeros, or a frame of an earlier use, which has a lower sequence.
+	if rest := b[min(expected, len(b)):]; c.last > 0 {
+		if _, sequence := cutJournalFrame(rest); sequence == c.last+1 {
+			c.invalid = append(c.invalid, invalidFrame{sequence: sequence, bytes: rest})
 		}
-		pos += roundUp(int(size), blockSize)
 	}
 	return c
+}
+
+// cutJournalFrame returns the frame at the beginning of b without its padding, and does not verify it. The sequence is 0 if b is
+// too short.
+func cutJournalFrame(b []byte) (frame []byte, sequence uint64) {
+	if len(b) < journalFrameHeaderSize {
+		return nil, 0
+	}
+	size := journalFrameHeaderSize + int64(binary.BigEndian.Uint32(b[4:]))
+	if size > int64(len(b)) {
+		return nil, 0
+	}
+	return b[:size], binary.BigEndian.Uint64(b[8:])
+}
+
+// cutJournalRecords returns the records of a frame, and the bytes after the last whole one.
+func cutJournalRecords(frame []byte, sequence uint64) (records []journalRecord, trailer []byte) {
+	for trailer = frame[journalFrameHeaderSize:]; ; {
+		r, rest, ok := cutJournalRecord(trailer)
+		if !ok {
+			return records, trailer
+		}
+		r.sequence = sequence
+		records, trailer = append(records, r), rest
+	}
 }
 
 func parseJournalV1(b []byte) journalContent {

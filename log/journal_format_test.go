@@ -11,8 +11,8 @@ import (
 )
 
 var journalTestRecords = []journalRecord{
-	{key: journalKey{protocol.UUID{1, 15: 2}, 3}, offset: 4, batches: []byte("batches")},
-	{key: journalKey{protocol.UUID{5}, 6}, voids: true, batches: []byte{}},
+	{key: journalKey{protocol.UUID{1, 15: 2}, 3}, offset: 4, batches: []byte("batches"), sequence: 7},
+	{key: journalKey{protocol.UUID{5}, 6}, voids: true, batches: []byte{}, sequence: 8},
 }
 
 // journalTestFile has blocks of 32 bytes, and a frame for each of the records.
@@ -42,11 +42,11 @@ func TestJournalBytesArePinned(t *testing.T) {
 	}
 }
 
-// Whatever is wrong with a file, a start reads only records that were written, and none behind one that is missing.
-func TestDamagedJournalYieldsItsFirstRecords(t *testing.T) {
+// Whatever is wrong with a file, a start reads only records that were written.
+func TestDamagedJournalYieldsOnlyItsRecords(t *testing.T) {
 	check := func(b []byte) {
 		got := parseJournal(b).records
-		if len(got) > 0 && !reflect.DeepEqual(got, journalTestRecords[:len(got)]) {
+		if len(got) > 0 && !reflect.DeepEqual(got, journalTestRecords[:len(got)]) && !reflect.DeepEqual(got, journalTestRecords[1:]) {
 			t.Errorf("%x has the records %+v", b, got)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 func isJournal(name string) bool {
@@ -45,7 +46,7 @@ func (j *journal) list(entries []fs.DirEntry) (paths []string, err error) {
 // read reads the journal files that an earlier process has left, and returns the records that have not been voided. The
 // caller must call removeOldFiles once all logs have been loaded and synced.
 func (j *journal) read(paths []string) (map[journalKey][]journalRecord, error) {
-	contents := map[*journalFile]journalContent{}
+	contents := map[*journalFile]*journalContent{}
 	var files []*journalFile
 	for _, path := range paths {
 		b, err := vfs.ReadFile(j.fs(), path, 4*journalMaxFileSize)
@@ -57,13 +58,15 @@ func (j *journal) read(paths []string) (map[journalKey][]journalRecord, error) {
 			return nil, err
 		}
 		f := &journalFile{path: path, logs: map[journalKey]bool{}, isFull: true, isOld: true}
-		files, contents[f] = append(files, f), parseJournal(b)
+		content := parseJournal(b)
+		files, contents[f] = append(files, f), &content
 	}
 	// A file of version 1 stays while one of its logs cannot be loaded, so there can be files of both versions.
 	version := map[bool]int{true: 1, false: 2}
 	slices.SortStableFunc(files, func(a, b *journalFile) int {
 		return cmp.Or(cmp.Compare(version[contents[a].isV1], version[contents[b].isV1]), cmp.Compare(contents[a].first, contents[b].first))
 	})
+	isDamaged := j.assessDamage(files, contents)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.files = files
@@ -71,11 +74,15 @@ func (j *journal) read(paths []string) (map[journalKey][]journalRecord, error) {
 	for _, f := range files {
 		j.sequence.Store(max(j.sequence.Load(), contents[f].last))
 		for _, r := range contents[f].records {
-			if r.voids {
+			// A log's offsets go back only after a truncation. So if they do, a damaged frame had the record that voids the earlier ones.
+			earlier := records[r.key]
+			goesBack := isDamaged && len(r.batches) > 0 && len(earlier) > 0 && r.offset < earlier[len(earlier)-1].end()
+			if r.voids || goesBack {
 				delete(records, r.key)
 				j.orderBeforeLocked(r.key, f)
 				j.forgetLocked(r.key)
-			} else {
+			}
+			if !r.voids {
 				f.logs[r.key] = true
 				records[r.key] = append(records[r.key], r)
 			}
@@ -105,46 +112,110 @@ func (j *journal) removeDirIfNoRecords() error {
 	return j.removeDir()
 }
 
+// end returns the offset after the record's batches.
+func (r *journalRecord) end() int64 {
+	end := max(r.offset, r.lostEnd)
+	for b := r.batches; len(b) > 0; {
+		h, err := parseBatchHeader(b, 0)
+		if err != nil || h.size > int64(len(b)) {
+			break
+		}
+		end, b = h.lastOffset+1, b[h.size:]
+	}
+	return end
+}
+
+// syncedEndIn returns the offset up to which a log was synced, as far as its records in the journal show.
+func syncedEndIn(records []journalRecord) int64 {
+	for _, r := range slices.Backward(records) {
+		if r.followsSynced {
+			return r.end()
+		}
+	}
+	return 0
+}
+
 // isFirstSegmentInJournal reports whether the journal has the batches with which the log began. The file of a log's first segment is
 // created by the first append, so a power cut can take the whole file.
 func (r *logLoad) isFirstSegmentInJournal() bool {
-	records := r.journal[journalKeyOf(r.log)]
-	return len(records) > 0 && records[0].offset == 0 && r.recoveryPoint <= 0
+	return len(r.journaled) > 0 && r.journaled[0].offset == 0 && r.recoveryPoint <= 0
 }
 
-// restoreFromJournal appends to segment s the batches that it has lost but that are still in the journal. The argument next is the
-// offset at which s currently ends, and limit is the base offset of the following segment. It reports whether it appended anything.
-func (r *logLoad) restoreFromJournal(s *segment, next, limit int64) (restored bool, err error) {
-	if next < r.recoveryPoint {
-		// Below the recovery point, all batches were synced in the log's own files. Those that are missing may have been
-		// removed by compaction, so they must not be restored.
-		return false, nil
-	}
-	l := r.log
-	lost, err := findLostBatches(r.journal[journalKeyOf(l)], next, limit)
-	if err != nil || len(lost.batches) == 0 {
-		return false, err
-	}
-	o, err := l.acquireSegment(s, true)
-	if err != nil {
-		return false, err
-	}
-	defer o.file.release()
-	if continues, err := r.continuesSegment(&lost, o); err != nil {
-		return false, err
-	} else if !continues {
-		l.manager.opts.Logger.Warn("another program has written to the log after the journal, so the journal's records are not restored",
-			"partition", l.partition, "dir", r.dir, "logEndOffset", next, "journalEndOffset", lost.end)
-		return false, nil
-	}
-	for _, batch := range lost.batches {
-		if _, err := o.file.f.WriteAt(batch, s.size.Load()); err != nil {
-			return false, err
+// mayRestoreAt reports whether the journal's batches may be used from an offset on. Compaction may have removed batches that the
+// journal still has, and they must not come back.
+func (r *logLoad) mayRestoreAt(offset int64) bool {
+	return offset >= r.recoveryPoint || (r.gapsBelow >= 0 && offset >= r.gapsAllowedBelow())
+}
+
+// nextRestorable returns the first offset above from at which a record of the journal begins, or limit if that is lower.
+func (r *logLoad) nextRestorable(from, limit int64) int64 {
+	for _, record := range r.journaled {
+		if record.offset > from && len(record.batches) > 0 && r.mayRestoreAt(record.offset) {
+			return min(record.offset, limit)
 		}
-		s.size.Add(int64(len(batch)))
 	}
-	l.manager.restoredRecords.Add(lost.end - next)
-	return true, nil
+	return limit
+}
+
+// restoreFromJournal writes the journal's batches from the offset next on to the position pos of a segment, where its intact batches
+// end. limit is the base offset of the following segment. The batches get the places that they had, so intact batches
+// behind them stay.
+func (r *logLoad) restoreFromJournal(o *openSegment, pos, next, limit int64) error {
+	if !r.mayRestoreAt(next) {
+		return nil
+	}
+	lost, err := findLostBatches(r.journaled, next, limit)
+	if err != nil || len(lost.batches) == 0 {
+		return err
+	}
+	if continues, err := r.continuesSegment(&lost, o, pos); err != nil {
+		return err
+	} else if !continues {
+		r.log.manager.opts.Logger.Warn("another program has written to the log after the journal, so the journal's records are not restored",
+			"partition", r.log.partition, "dir", r.dir, "logEndOffset", next, "journalEndOffset", lost.end)
+		r.journaled, r.journalEnd = nil, 0
+		return nil
+	}
+	return r.writeRestored(o, pos, next, &lost)
+}
+
+// restoreBefore is for bad bytes between the positions start and end, whose first batch, at the offset from, is not in the journal.
+// The journal may have the last ones, which end at the offset to. restoreBefore writes those, and returns the position at which they begin.
+func (r *logLoad) restoreBefore(o *openSegment, start, end, from, to int64) (pos int64, err error) {
+	for from < to {
+		from = r.nextRestorable(from, to)
+		lost, err := findLostBatches(r.journaled, from, to)
+		if err != nil {
+			return 0, err
+		}
+		pos = end
+		for _, batch := range lost.batches {
+			pos -= int64(len(batch))
+		}
+		if lost.end == to && start < pos && pos < end {
+			return pos, r.writeRestored(o, pos, from, &lost)
+		}
+		from = lost.end
+	}
+	return end, nil
+}
+
+func (r *logLoad) writeRestored(o *openSegment, pos, from int64, lost *lostBatches) error {
+	l := r.log
+	for _, batch := range lost.batches {
+		if _, err := o.file.f.WriteAt(batch, pos); err != nil {
+			return err
+		}
+		pos += int64(len(batch))
+	}
+	o.segment.size.Store(max(o.segment.size.Load(), pos))
+	l.manager.restoredRecords.Add(lost.end - from)
+	l.manager.opts.Logger.Info("restored records from the journal", "partition", l.partition, "firstOffset", from, "lastOffset", lost.end-1)
+	if l.damage.Load() == nil {
+		return nil
+	}
+	defer o.cache.Reset() // clearDamage reads the index, which is not complete yet
+	return l.clearDamage(from, lost.end)
 }
 
 // lostBatches is what the journal has of a log, from the end of one of its segments on.
@@ -187,16 +258,16 @@ func findLostBatches(records []journalRecord, next, limit int64) (lost lostBatch
 	return lost, nil
 }
 
-// continuesSegment reports whether the lost batches belong to the same history as those in the segment.
+// continuesSegment reports whether the lost batches belong to the same history as those in the segment, which end at the position size.
 //
 // Apache Kafka does not notice a journal of version 1, and can write other records at the same offsets. If it is killed before it has written
 // its checkpoints, only the log itself shows that. The journal's batches would then follow records that they never followed.
-func (r *logLoad) continuesSegment(lost *lostBatches, o *openSegment) (bool, error) {
+func (r *logLoad) continuesSegment(lost *lostBatches, o *openSegment, size int64) (bool, error) {
 	// A later leader has begun at or before these offsets. Our own file of epochs proves nothing, because it may lag behind a truncation.
 	if lost.isV1 && r.foreignEpochs.EpochForOffset(lost.first.baseOffset) > lost.first.epoch && lost.first.magic >= 2 {
 		return false, nil
 	}
-	size, want := o.segment.size.Load(), int64(len(lost.previous))
+	want := int64(len(lost.previous))
 	if size == 0 || want == 0 {
 		return true, nil
 	}
@@ -207,7 +278,8 @@ func (r *logLoad) continuesSegment(lost *lostBatches, o *openSegment) (bool, err
 	if err != nil {
 		return false, err
 	}
-	// No checksum covers the fields before the magic byte, so damage there must not count as the work of another program.
-	const magicPos = 16
-	return bytes.Equal(last[magicPos:], lost.previous[magicPos:]), nil
+	// Damage must not count as the work of another program, which would have changed both the checksum and what it covers.
+	const checksumPos, checksumEnd = protocol.BatchMagicPos + 1, protocol.BatchMagicPos + 5
+	hasSameChecksum := lost.previous[protocol.BatchMagicPos] >= 2 && bytes.Equal(last[checksumPos:checksumEnd], lost.previous[checksumPos:checksumEnd])
+	return hasSameChecksum || bytes.Equal(last[checksumEnd:], lost.previous[checksumEnd:]), nil
 }

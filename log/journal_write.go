@@ -1,6 +1,8 @@
 package log
 
 import (
+	"cmp"
+	"encoding/binary"
 	"errors"
 	"os"
 
@@ -99,7 +101,7 @@ func (j *journal) getBuffer(size int) []byte {
 
 // newFrameBuffer returns a frame without records. It has room for records of the given size and for the padding, so it never moves.
 func (j *journal) newFrameBuffer(size int64) []byte {
-	return j.getBuffer(roundUp(journalFrameHeaderSize+int(size), journalMaxBlockSize))[:journalFrameHeaderSize]
+	return j.getBuffer(roundUp(journalFrameHeaderSize+int(size)+journalTrailerSize, journalMaxBlockSize))[:journalFrameHeaderSize]
 }
 
 // reserveTails copies the tails into a frame, and reserves its place. It returns nil if the journal cannot take them now. Calls must not
@@ -165,8 +167,15 @@ func (j *journal) reserveLocked(f *journalFile, buf []byte) (frame *journalFrame
 	} else if handle, err = j.fs().OpenFile(f.path, os.O_RDWR|f.flag, 0); err != nil {
 		return nil, err
 	}
+	sequence := j.sequence.Add(1)
+	f.unsynced = cmp.Or(f.unsynced, sequence)
+	unsynced := f.unsynced
+	for _, other := range j.files {
+		unsynced = min(unsynced, cmp.Or(other.unsynced, unsynced))
+	}
+	buf = binary.BigEndian.AppendUint64(buf, unsynced)
 	frame = &journalFrame{
-		file: f, handle: handle, pos: f.size, salt: f.salt, sequence: j.sequence.Add(1), buf: buf, previous: f.newest, done: make(chan struct{}),
+		file: f, handle: handle, pos: f.size, salt: f.salt, sequence: sequence, buf: buf, previous: f.newest, done: make(chan struct{}),
 	}
 	if f.firstFrame == 0 {
 		f.firstFrame = frame.sequence
@@ -177,7 +186,7 @@ func (j *journal) reserveLocked(f *journalFile, buf []byte) (frame *journalFrame
 	return frame, nil
 }
 
-// commit writes and syncs a frame. A start reads a file only up to its first invalid frame. So commit also waits for the earlier frames of
+// commit writes and syncs a frame. Its records may continue those of earlier frames. So commit also waits for the earlier frames of
 // the file, and fails if one of them has failed. The file then takes no more frames.
 func (j *journal) commit(frame *journalFrame) error {
 	f := frame.file
@@ -197,6 +206,10 @@ func (j *journal) commit(frame *journalFrame) error {
 	if err != nil {
 		f.isReusable = false
 		j.markFullLocked(f)
+	} else if f.newest == frame {
+		f.unsynced = 0
+	} else {
+		f.unsynced = frame.sequence + 1 // the frames of a file have consecutive sequences
 	}
 	j.mu.Unlock()
 	frame.buf, frame.previous, frame.err = nil, nil, err

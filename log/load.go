@@ -30,6 +30,8 @@ import (
 //	reboot (lostMemory)     everything below the recovery point; the journal adds lost batches above it
 //	failed sync (failed)    the same, and what lies above is written again
 //
+// load_damage.go decides what becomes of batches that fail a check, or are missing.
+//
 // A load syncs only where the order of two changes matters. [Manager.load] flushes all logs before the first append. Until
 // then the checkpoints, notes and journal stay as they were, so after another crash the next start repeats the same repair.
 type logLoad struct {
@@ -37,13 +39,18 @@ type logLoad struct {
 	dir           string
 	clean         bool // the broker was shut down cleanly
 	recoveryPoint int64
+	// hasRecoveryPoint is false if the checkpoint is missing or damaged, or does not list the log. Any batch may then have been synced.
+	hasRecoveryPoint bool
+	// keepsEnd says that the log keeps the end offset that it is known to have had, even if its last batches are lost. It is false for
+	// copies and deleted logs, whose recorded ends can lie above their last batches.
+	keepsEnd      bool
 	logStart      int64 // log start offset from the checkpoint; 0 if it has no entry
 	highWatermark int64 // high watermark from the checkpoint
 	note          *progressNote
 	journal       map[journalKey][]journalRecord // journal records of all logs in the data directory
 	failed        bool                           // a write or sync failed, so the page cache may differ from the disk
 	lostMemory    bool                           // the page cache may have been lost (reboot), and unsynced data with it
-	// An offset gap between segments means lost data if it lies above both gapsBelow and the recovery point (see gaps.go).
+	// An offset gap between segments means lost data if it lies above logLoad.gapsAllowedBelow.
 	// gapsBelow is -1 if it is unknown.
 	gapsBelow int64
 	compacted bool // there is evidence that the log has been compacted
@@ -54,7 +61,6 @@ type logLoad struct {
 	segments  segmentList
 	indexed   map[int64]bool // segments that have an offset index
 	orphans   []int64        // the base offsets of offset indexes without a segment
-	lastStart int64          // where the file of leader epochs begins, if this program has written it; else the log's start
 	snapshots []int64
 	epochs    *LeaderEpochCache
 	hasEpochs bool
@@ -64,7 +70,8 @@ type logLoad struct {
 
 	foreignEpochs LeaderEpochCache // the leader epochs as the start has found them, if another program has written their file
 
-	overlapped bool // the last segment checked had offsets that belong to the next segment
+	journaled  []journalRecord // this log's records in the journal
+	journalEnd int64           // they show that the log was synced up to this offset
 
 	// txnsFrom is the first offset for which the transaction indexes may lack entries. Those entries are rebuilt from the
 	// batches. It is noTxnsDoubted if the indexes are complete.
@@ -275,6 +282,8 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 			bySegment[base] = s
 		case damagedTxnIndexSuffix:
 			r.damagedTxnIndexes = append(r.damagedTxnIndexes, base)
+		case cutSuffix:
+			r.noteCutFile(f, base)
 		case producer.SnapshotSuffix:
 			if !f.IsDir() {
 				r.snapshots = append(r.snapshots, base)
@@ -352,13 +361,9 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 		}
 		r.segments, r.recovered = segmentList{s}, r.recovered || end > 0
 	}
-	had := max(r.recoveryPoint, r.highWatermark)
-	if r.note != nil {
-		had = max(had, r.note.logEndOffset)
-	}
-	if end < had {
-		l.manager.opts.Logger.Warn("the log ends before its last known end offset: records are missing",
-			"partition", l.partition, "dir", r.dir, "logEndOffset", end, "was", had)
+	// A crash can interrupt a truncation, or a start that has found damage in a tail that is gone now.
+	if err := l.clearDamage(end, math.MaxInt64); err != nil {
+		return err
 	}
 	start := max(r.logStart, r.segments[0].baseOffset)
 	recoveryPoint := min(max(r.recoveryPoint, 0), end)
@@ -388,10 +393,6 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	l.firstUnstable.Store(-1)
 	l.lastFlushMs.Store(l.manager.nowMs())
 	r.epochs.TruncateFromEnd(end)
-	r.lastStart = start
-	if entries := r.epochs.Entries(); len(entries) > 0 && r.epochs.WasVerified() {
-		r.lastStart = entries[0].StartOffset
-	}
 	r.epochs.TruncateFromStart(start)
 	l.epochs.Store(r.epochs)
 	if err := r.loadProducers(end); err != nil {

@@ -2,21 +2,25 @@ package log
 
 import (
 	"fmt"
+	"math"
 )
 
 // recoverSegments checks and repairs the segments that may be damaged, and returns the log end offset.
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
-	if len(r.segments) == 0 && r.isFirstSegmentInJournal() {
-		s, err := r.createFirstSegment(0)
-		if err != nil {
-			return 0, err
-		}
-		r.segments = segmentList{s}
+	r.journaled = r.journal[journalKeyOf(l)]
+	if r.keepsEnd {
+		r.journalEnd = syncedEndIn(r.journaled)
+	}
+	if err := r.replaceMissingFirstSegment(); err != nil {
+		return 0, err
 	}
 	l.segments.Store(&r.segments) // for the lookups that recovery makes
 	if err := r.splitOffsetOverflowSegments(); err != nil {
 		return 0, err
+	}
+	if len(r.segments) > 0 { // now, because a segment that recovery adds must not change it
+		r.denseFrom, r.hasDenseFrom = r.denseOffset(), true
 	}
 	if err := r.setAsideDamagedTxnIndexes(); err != nil {
 		return 0, err
@@ -40,36 +44,18 @@ func (r *logLoad) recoverSegments() (int64, error) {
 				return next, err
 			}
 		}
-		limit := int64(1<<63 - 1)
+		limit := int64(math.MaxInt64)
 		if !last {
 			limit = r.segments[i+1].baseOffset
 		}
-		next, truncatedBytes, err := r.recoverSegment(s, limit)
+		rec, err := r.recoverSegment(s, limit)
+		if err == nil {
+			err = r.settleSegmentEnd(i, rec) // may add or remove segments after s
+		}
 		if err != nil {
-			return 0, err
+			return 0, fmt.Errorf("recover segment %d: %w", s.baseOffset, err)
 		}
-		if restored, err := r.restoreFromJournal(s, next, limit); err != nil {
-			return 0, err
-		} else if restored {
-			if next, truncatedBytes, err = r.recoverSegment(s, limit); err != nil {
-				return 0, err
-			}
-			l.manager.opts.Logger.Info("restored records from the journal", "partition", l.partition, "baseOffset", s.baseOffset, "nextOffset", next)
-		}
-		end = next
-		if !last && ((truncatedBytes > 0 && !r.overlapped) || r.hasLostBatches(s, next, limit)) {
-			l.manager.opts.Logger.Warn("a log segment is damaged or was lost, the segments after it are dropped",
-				"partition", l.partition, "baseOffset", s.baseOffset, "offset", next, "segments", len(r.segments)-i-1)
-			if err := r.deleteSegmentsLater(r.segments[i+1:]); err != nil {
-				return 0, err
-			}
-			r.segments = r.segments[: i+1 : i+1]
-			l.segments.Store(&r.segments)
-		} else if !last && next < limit && r.gapsBelow >= 0 && limit > r.recoveryPoint {
-			// This gap between segments is not lost data: a truncation that was interrupted by a kill leaves such gaps.
-			// Record it, so that recovery after a later power cut does not mistake it for a loss (see gaps.go).
-			r.gapsBelow = max(r.gapsBelow, limit)
-		}
+		end = rec.next
 	}
 	return end, nil
 }
@@ -78,57 +64,21 @@ func (r *logLoad) recoverSegments() (int64, error) {
 // segment must be recovered.
 //
 // No checksum covers the base offset of a batch. To detect a damaged one, the end offset is compared with the recovery
-// point, which a clean shutdown sets to the log end offset. The two can also differ without damage: after a truncation into
-// the middle of a batch, or if the files were replaced by hand. In those cases recovery runs but removes nothing, with one
-// exception. If the last batch follows an offset gap and the recovery point lies in that gap or in the batch, recovery
-// cannot distinguish this from damage.
+// point, which a clean shutdown sets to the end of the last batch. If the files were replaced by hand with longer ones, recovery runs
+// but finds nothing, with one exception. If the last batch follows an offset gap and the recovery point lies in that gap or in the
+// batch, recovery cannot distinguish this from damage.
 func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err error) {
 	end, err = r.log.endOfSegment(s)
 	switch {
-	case end == r.recoveryPoint && end > s.baseOffset:
-		// Accept the segment even if an earlier batch has damaged offsets, because recovery would remove the valid batches
-		// after that one.
-		return end, true, nil
-	case err == nil:
-		// A recovery point that another program has written, or that is missing, may be below the end.
-		return end, s.size.Load() == 0 || (end > r.recoveryPoint && r.gapsBelow < 0 && s.canHoldOffset(end-1)), nil
-	case !isCorruptBatch(err):
+	case isCorruptBatch(err):
+		return 0, false, nil
+	case err != nil:
 		return 0, false, err
+	case end < r.expectedEnd(s, s.size.Load()):
+		return 0, false, nil
 	}
-	r.log.manager.opts.Logger.Warn("found a corrupt segment although the shutdown was clean, checking it",
-		"partition", r.log.partition, "baseOffset", s.baseOffset, "err", err)
-	sound, err = r.isDamagedOnlyInMiddle(s)
-	return r.recoveryPoint, sound, err
-}
-
-// hasLostBatches reports whether segment s has lost batches, given that it ends at offset end and the following segment begins at
-// offset next. After a power cut, an unsynced file can be short or empty even though the following file exists, because
-// file systems write names and contents at different times.
-func (r *logLoad) hasLostBatches(s *segment, end, next int64) bool {
-	if end >= next || next <= max(r.recoveryPoint, r.gapsBelow) || (!r.lostMemory && !r.failed) {
-		return false
-	}
-	// If it is unknown which gaps are losses, an empty segment counts as one unless compaction may have left it.
-	return r.gapsBelow >= 0 || (s.size.Load() == 0 && !r.compacted && !r.log.config.Load().Compact)
-}
-
-// isDamagedOnlyInMiddle reports whether the last segment is damaged only in its middle: valid batches follow the damage, and the
-// file ends exactly at the log end offset of the clean shutdown. Such a segment is not recovered, because recovery would
-// remove those valid batches.
-func (r *logLoad) isDamagedOnlyInMiddle(s *segment) (bool, error) {
-	o, err := r.log.acquireSegment(s, false)
-	if err != nil {
-		return false, err
-	}
-	defer o.file.release()
-	var walk damageTolerantScan
-	walk.reset(o.file.f, o.path, s.size.Load(), s.baseOffset, r.recoveryPoint)
-	sound := int64(0) // bytes up to the end of the last sound batch
-	err = walk.run(func(batch []byte) error {
-		sound = walk.pos + int64(len(batch))
-		return nil
-	}, func(from, to int64, err error) {})
-	return sound == s.size.Load() && walk.next == r.recoveryPoint, err
+	// A recovery point that another program has written, or that is missing, may be below the end.
+	return end, end == r.recoveryPoint || s.size.Load() == 0 || (end > r.recoveryPoint && r.gapsBelow < 0 && s.canHoldOffset(end-1)), nil
 }
 
 // mustRecover reports whether the batches of r.segments[i] must be checked.
@@ -137,6 +87,8 @@ func (r *logLoad) mustRecover(i int) bool {
 	last := i == len(r.segments)-1
 	switch {
 	case s.size.Load() > 0 && !r.indexed[s.baseOffset]:
+		return true
+	case !last && r.mayLackBatches(s, r.segments[i+1].baseOffset):
 		return true
 	case r.clean:
 		return false
@@ -180,12 +132,12 @@ func (r *logLoad) hadWritebackFailure(s *segment) bool {
 	return r.failed
 }
 
-func (r *logLoad) recoverSegment(s *segment, limit int64) (next, truncatedBytes int64, err error) {
+func (r *logLoad) recoverSegment(s *segment, limit int64) (*segmentRecovery, error) {
 	r.recovered = true
 	if err := r.markDamagedIfIndexesMissing(s); err != nil {
-		return 0, 0, err
+		return nil, err
 	}
-	rec := segmentRecovery{log: r.log, segment: s, dir: r.dir, trustedOffset: r.recoveryPoint, limit: limit, rewrite: r.hadWritebackFailure(s)}
+	rec := &segmentRecovery{load: r, log: r.log, segment: s, dir: r.dir, trustedOffset: r.recoveryPoint, limit: limit, rewrite: r.hadWritebackFailure(s)}
 	switch {
 	case r.note == nil:
 	case s.baseOffset < r.note.base:
@@ -203,15 +155,7 @@ func (r *logLoad) recoverSegment(s *segment, limit int64) (next, truncatedBytes 
 			rec.knownEnd, rec.knownSize = r.note.logEndOffset, r.note.size
 		}
 	}
-	next, truncatedBytes, err = rec.run(r.epochs)
-	r.overlapped = rec.overlapped
-	if err != nil {
-		return 0, 0, fmt.Errorf("recover segment %d: %w", s.baseOffset, err)
-	}
-	if err := r.dropSuspectTxnEntries(s, next, rec.markers); err != nil {
-		return 0, 0, err
-	}
-	return next, truncatedBytes, nil
+	return rec, rec.run(r.epochs)
 }
 
 // deleteSegmentsLater renames the files of segments for later deletion.

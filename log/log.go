@@ -141,8 +141,10 @@ type Log struct {
 	closed            atomic.Bool
 	dirty             atomic.Bool // the log is queued to have its progress recorded; see progressFile
 	topicID           [2]atomic.Uint64
-	loss              *Loss // the data that was found missing when the log was loaded, or nil
-	topicIDUnreadable bool  // set during loading, before the log is shared
+	loss              *Loss                     // the data that was found missing when the log was loaded, or nil
+	cutFiles          atomic.Pointer[[]cutFile] // see cut_tail.go
+	hasLeaderAcks     atomic.Bool               // see leader_acks.go
+	topicIDUnreadable bool                      // set during loading, before the log is shared
 	logStartOffset    atomic.Int64
 	leaderStart       atomic.Int64 // on a follower: the local start offset that the leader last reported
 	highWatermark     atomic.Int64

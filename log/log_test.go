@@ -340,6 +340,9 @@ func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	checkpointFile := filepath.Join(dir, RecoveryPointCheckpointName)
+	recoveryPoints, err := os.ReadFile(checkpointFile)
+	noError(t, err)
 	for cut := whole; cut < int64(len(content)); cut++ {
 		for _, garbled := range []bool{false, true} {
 			torn := bytes.Clone(content[:cut])
@@ -350,6 +353,8 @@ func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 			if err := os.WriteFile(logFile, torn, 0o644); err != nil {
 				t.Fatal(err)
 			}
+			// The last start has synced the log, and has recorded that.
+			noError(t, os.WriteFile(checkpointFile, recoveryPoints, 0o644), os.RemoveAll(filepath.Join(dir, progressName)))
 			m := testManager(t, dir, nil)
 			l := m.Get(testPartition)
 			// Base offset and leader epoch are not covered by the checksum.

@@ -1,10 +1,13 @@
 package log
 
-import "github.com/barnabas-broker/barnabas/protocol"
+import (
+	"slices"
 
-// Loss is a range of offsets that a log had stored safely, and that the start did not find. No kill or power cut explains it:
-// files were removed or damaged. The exception is a follower, which fetches the records again: a truncation into a batch, or an
-// interrupted one of the whole log, looks the same.
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Loss is a range of offsets that a log had stored safely, and that the start did not find: a segment is missing, or its end is. No
+// kill or power cut explains it. The offsets are in [Log.Damage] too.
 type Loss struct {
 	Partition protocol.TopicPartition
 	From, To  int64 // To is the offset after the last. With several holes, the range covers them all
@@ -20,36 +23,31 @@ func (m *Manager) Losses() (losses []Loss) {
 	return losses
 }
 
-// safeEnd returns the offset up to which the log must have survived the last process. The high watermark does not count, because
-// its checkpoint can be ahead of what was synced.
-func (r *logLoad) safeEnd() int64 {
-	if r.note == nil || r.lostMemory || r.failed {
-		return r.recoveryPoint
+// IntactEnd returns the offset after the last batch that the log can serve. It is below the log end offset if the log ends with damage.
+func (l *Log) IntactEnd() int64 {
+	end := l.LogEndOffset()
+	for _, d := range slices.Backward(l.Damage()) {
+		if d.To >= end {
+			end = min(end, d.From)
+		}
 	}
-	return max(r.recoveryPoint, r.note.logEndOffset)
+	return end
 }
 
-// findLoss returns what the loaded log lacks, or nil. Before the log's end, the only traces of a segment are its index and,
-// for the oldest ones, the leader epochs. They count only after a clean stop, because a crash can interrupt a deletion.
-func (r *logLoad) findLoss(safeEnd int64) (loss *Loss) {
-	add := func(from, to int64) {
-		from = max(from, r.logStart)
-		switch {
-		case from >= to:
-		case loss == nil:
-			loss = &Loss{Partition: r.log.partition, From: from, To: to}
-		default:
-			loss.From, loss.To = min(loss.From, from), max(loss.To, to)
-		}
+// IsShort reports whether the log lacks records that it had before this start, or ends with damage that is not repaired yet. Such
+// a replica counts as crashed, and should not lead while another one may be complete.
+func (l *Log) IsShort() bool { return l.loss != nil || l.IntactEnd() < l.LogEndOffset() }
+
+// noteLoss is [logLoad.noteHole] for a missing or short segment. A hole that an earlier start has found is no new loss.
+func (r *logLoad) noteLoss(s *segment, from, to int64, cause error) error {
+	l, known := r.log, r.log.damage.Load()
+	if err := r.noteHole(s, from, to, cause); err != nil || l.damage.Load() == known {
+		return err
 	}
-	add(r.log.LogEndOffset(), safeEnd)
-	if first := r.segments[0].baseOffset; r.clean && first < r.log.LogEndOffset() { // a stop may not write the epochs of an empty log
-		add(r.lastStart, first)
+	from = max(from, r.logStart)
+	if l.loss != nil {
+		from, to = min(from, l.loss.From), max(to, l.loss.To)
 	}
-	for _, base := range r.orphans {
-		if next := r.segments.floor(base) + 1; r.clean && next < len(r.segments) {
-			add(base, r.segments[next].baseOffset)
-		}
-	}
-	return loss
+	l.loss = &Loss{Partition: l.partition, From: from, To: to}
+	return nil
 }

@@ -465,10 +465,14 @@ func (m *Manager) WasClean() bool { return m.wasClean }
 // or if the data directories record no epoch or disagree. A directory restored from an older copy has an older epoch.
 func (m *Manager) StoppedEpoch() int64 { return m.stoppedEpoch }
 
-// StoppedEpochOfAllDirs is [Manager.StoppedEpoch], but returns -1 if a data directory is new or offline. A new directory may
-// replace one with logs. Apache Kafka's controllers get no list of logs, so only this epoch tells them of the loss (KIP-966).
+// StoppedEpochOfAllDirs is [Manager.StoppedEpoch], but returns -1 if a log is short or its directory is missing, or if a data directory is
+// new or offline. A new directory may replace one with logs. Apache Kafka's controllers get no list of logs, so only this epoch tells
+// them of the loss (KIP-966).
 func (m *Manager) StoppedEpochOfAllDirs() int64 {
-	if !m.wereAllDirsUsed {
+	m.mu.RLock()
+	lacksLogs := len(m.absent) > 0
+	m.mu.RUnlock()
+	if !m.wereAllDirsUsed || lacksLogs || slices.ContainsFunc(m.currentLogs(), (*Log).IsShort) {
 		return -1
 	}
 	return m.stoppedEpoch

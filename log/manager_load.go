@@ -30,6 +30,7 @@ type dirLoad struct {
 	own            map[protocol.TopicPartition]int64 // this program's own entries among the recovery points; nil if unknown
 	logStarts      map[protocol.TopicPartition]int64
 	highWatermarks map[protocol.TopicPartition]int64
+	leaderAcks     map[protocol.TopicPartition]int64 // this program's own entries among the high watermarks
 	notes          map[protocol.TopicPartition]progressNote
 	failed         bool // the directory failed when it was last used, see progressFile
 	compacted      map[protocol.TopicPartition]int64
@@ -220,6 +221,7 @@ func (r *dirLoad) readDirStateFiles() error {
 		r.logStarts, _ = r.readCheckpoint(d.journal.logStarts())
 	}
 	r.highWatermarks, _ = r.readCheckpoint(d.highWatermarks.File)
+	r.leaderAcks = extractOwnEntries(r.highWatermarks)
 	if !clean {
 		r.compacted, _ = r.readCheckpoint(checkpoint.NewFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
 		// A sync of the file system reports the write errors of all files once, also those that the sync of a file has
@@ -295,19 +297,18 @@ func (r *dirLoad) loadOne(name string) {
 		}
 		_, load.compacted = r.compacted[tp]
 		load.denseFrom, load.hasDenseFrom = r.own[withPrefix(densePrefix, tp)]
+		_, load.hasRecoveryPoint = r.recoveryPoints[tp]
+		load.keepsEnd = suffix == ""
 		if suffix != "" && !r.clean {
-			load.recoveryPoint = 0 // it may be that of a later copy, if this one could not be deleted
+			load.recoveryPoint, load.hasRecoveryPoint = 0, true // it may be that of a later copy, if this one could not be deleted
 		} else if n, ok := r.notes[tp]; ok && suffix == "" {
 			load.note = &n
 			load.lostMemory, load.failed = n.base == baseLostMemory, r.failed || n.base == baseFailed
 		}
-		safeEnd := load.discardStaleProgressNote().safeEnd()
+		load.discardStaleProgressNote()
 		if err := load.run(); err != nil {
 			l.closeUnloaded()
 			return err
-		}
-		if suffix == "" {
-			l.loss = load.findLoss(safeEnd)
 		}
 		return nil
 	})
@@ -325,6 +326,8 @@ func (r *dirLoad) loadOne(name string) {
 			"logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
 	}
 	l.loadBounds(r.boundsOf(tp))
+	_, hasLeaderAcks := r.leaderAcks[withPrefix(leaderAcksPrefix, tp)]
+	l.hasLeaderAcks.Store(hasLeaderAcks)
 	r.addLoaded(l, !r.clean || load.recovered || load.tidied)
 }
 
@@ -352,15 +355,14 @@ func (r *dirLoad) gapsBelowOf(tp protocol.TopicPartition, unknown int64) int64 {
 
 // discardStaleProgressNote discards the log's progress note (see progressFile) if the note belongs to another topic of the same name or
 // has been invalidated.
-func (r *logLoad) discardStaleProgressNote() *logLoad {
+func (r *logLoad) discardStaleProgressNote() {
 	if r.note == nil {
-		return r
+		return
 	}
 	id, err := checkpoint.ReadPartitionMetadata(r.log.fs(), r.dir)
 	if r.note.base < 0 || (err == nil && id != r.note.topicID) {
 		r.note = nil
 	}
-	return r
 }
 
 // closeUnloaded closes the files of a log that could not be loaded.

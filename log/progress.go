@@ -364,6 +364,20 @@ func (p *progressFile) invalidateNote(l *Log) error {
 	return err
 }
 
+// sync makes the notes durable. A full disk is tolerated, because truncations must succeed there.
+func (p *progressFile) sync() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.file == nil || p.failed {
+		return nil
+	}
+	err := p.file.Sync()
+	if vfs.IsDiskFull(err) {
+		return p.removeLocked()
+	}
+	return err
+}
+
 func (p *progressFile) removeLocked() error {
 	if p.file != nil {
 		_ = p.file.Close()

@@ -2,6 +2,7 @@ package log
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -12,13 +13,18 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// segmentRecovery checks the batches of a segment that a crash may have damaged. It truncates everything from the first
-// incomplete or damaged batch on, and completes the indexes.
+// segmentRecovery checks the batches of a segment that a crash may have damaged. It completes the indexes, and removes no
+// batch. Where the intact batches stop, it does the first of these that applies:
+//
+//  1. If the journal has the next batches, it writes them there.
+//  2. If an intact batch follows, and no power cut explains the bytes before it, it notes them as damage and goes on behind them.
+//  3. It ends. [logLoad.settleSegmentEnd] decides what becomes of the rest.
 //
 // The scan begins at the last offset index entry below the recovery point, and takes the largest timestamp before it from
 // the time index. So on the disk, too, the time index must cover every such entry: it is synced before the offset index gets
 // one, and emptied only after the offset index.
 type segmentRecovery struct {
+	load    *logLoad
 	log     *Log
 	segment *segment
 	dir     string
@@ -34,9 +40,12 @@ type segmentRecovery struct {
 	notedEpochs LeaderEpochCache
 
 	// limit is the base offset of the next segment, or the largest int64 if there is none. If this segment has batches at or
-	// above limit, they were truncated before the next segment was created and a crash brought them back. They are removed.
-	limit      int64
-	overlapped bool // the segment had batches at or above limit
+	// above limit, they were truncated before the next segment was created and a crash brought them back.
+	limit int64
+
+	// The results: the position and the offset at which the intact batches end, and what is wrong with the bytes there, if there are any.
+	end, next int64
+	badTail   error
 
 	markers        bool // the scanned batches include transaction markers
 	timesMayLack   bool // a dropped time index entry may have been a damaged one for the batches before the scan
@@ -50,33 +59,31 @@ type segmentRecovery struct {
 	buf []byte // a whole batch
 }
 
-// run returns the offset after the last valid batch and how many bytes were truncated.
-func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, truncatedBytes int64, err error) {
+func (r *segmentRecovery) run(epochs *LeaderEpochCache) error {
 	l, s := r.log, r.segment
 	o, err := l.acquireSegment(s, true)
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	defer o.file.release()
 	x, err := r.keepValidIndexEntries()
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	from := int64(0)
 	if e, ok := x.offsets.Last(); ok {
 		from = int64(e.Value)
 	}
-	size := s.size.Load()
 	if e, ok := x.times.Last(); ok {
 		confirmed, err := o.confirmsTimeIndexEntry(e)
 		o.cache.Reset() // the index file is not complete yet
 		if err != nil && !isCorruptBatch(err) {
-			return 0, 0, err
+			return err
 		}
 		if !confirmed {
 			r.timesDoubted = true
 			if err := r.discardIndexes(x); err != nil {
-				return 0, 0, err
+				return err
 			}
 			from = 0
 		}
@@ -85,26 +92,20 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, truncatedBy
 		err := r.scanTimestampsBefore(from)
 		o.cache.Reset()
 		if err != nil && !isCorruptBatch(err) {
-			return 0, 0, err
+			return err
 		}
 	}
-	end, nextOffset, err := r.scan(o, x, epochs, from, size)
+	err = r.scan(o, x, epochs, from)
 	if err != nil && from > 0 && errors.Is(err, errUnsoundIndex) {
 		// The index and the batch that it points to disagree. Discard the indexes and scan the whole segment.
 		if err = r.discardIndexes(x); err == nil {
-			end, nextOffset, err = r.scan(o, x, epochs, 0, size)
+			err = r.scan(o, x, epochs, 0)
 		}
 	}
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
-	if end < size {
-		if err := o.file.f.Truncate(end); err != nil {
-			return 0, 0, err
-		}
-		s.size.Store(end)
-	}
-	if end == 0 {
+	if r.end == 0 {
 		s.firstTimestamp = timestampUnknown
 	}
 	// Add a time index entry for the largest timestamp, as when a segment is closed.
@@ -119,10 +120,10 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, truncatedBy
 		err = o.writeIndexes()
 	}
 	if err != nil && (!vfs.IsDiskFull(err) || vfs.IsDiskError(err)) {
-		return 0, 0, err // a full disk is tolerated: lookups work with an incomplete index
+		return err // a full disk is tolerated: lookups work with an incomplete index
 	}
 	o.indexes.Store(nil)
-	return nextOffset, size - end, nil
+	return nil
 }
 
 // keepValidIndexEntries reads the index files up to the first entry that cannot be right or that points to batches which must
@@ -186,58 +187,118 @@ var errUnsoundIndex = errors.New("index entry points to no batch")
 // errBatchOffsets says that the offsets of a batch do not fit its place in the segment.
 var errBatchOffsets = errors.New("the batch has impossible offsets")
 
-// scan reads batches from the file position from until it reaches an invalid batch or the end of the segment.
-func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderEpochCache, from, size int64) (end, nextOffset int64, err error) {
+// errOverlap says that a batch is in order with its neighbors, but has offsets of the next segment.
+var errOverlap = errors.New("the batch has offsets of the next segment")
+
+// scan reads batches from the file position from on, and sets the results.
+func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderEpochCache, from int64) error {
 	l, s := r.log, r.segment
 	scan := l.manager.longScanners.Get().(*batchScanner)
 	defer l.manager.longScanners.Put(scan)
 	interval := l.config.Load().IndexInterval
-	scan.reset(o.file.f, o.path, from, size)
-	lastIndexed := from
-	end, nextOffset = from, s.baseOffset
+	scan.reset(o.file.f, o.path, from, s.size.Load())
+	lastIndexed, triedJournalAt := from, int64(-1)
+	r.end, r.next, r.badTail = from, s.baseOffset, nil
 	for {
+		pos := scan.next
 		ok, err := scan.scan()
-		if err == nil && !ok {
-			return end, nextOffset, nil
-		}
 		h := scan.header
-		if err == nil && from > 0 && h.pos == from {
+		isFirst := from > 0 && pos == from
+		if ok && isFirst {
 			// The batch before this one was not read, so only the index can confirm the offsets.
 			if e, _ := x.offsets.Last(); s.baseOffset+e.Key != h.lastOffset {
-				return 0, 0, errUnsoundIndex
+				return errUnsoundIndex
 			}
-			nextOffset = max(nextOffset, h.baseOffset)
+			r.next = max(r.next, h.baseOffset)
 		}
-		if err == nil {
-			err = r.checkBatch(o, scan, nextOffset)
+		if ok {
+			err = r.checkBatch(o, scan, r.next)
 		}
-		var corrupt *CorruptBatchError
-		if errors.As(err, &corrupt) {
-			if end == from && from > 0 {
-				return 0, 0, fmt.Errorf("%w: %w", errUnsoundIndex, err)
+		corrupt, isCorrupt := errors.AsType[*CorruptBatchError](err)
+		switch {
+		case isCorrupt && isFirst:
+			return fmt.Errorf("%w: %w", errUnsoundIndex, err)
+		case err != nil && !isCorrupt:
+			return err
+		case (isCorrupt || !ok) && triedJournalAt < r.end:
+			triedJournalAt = r.end
+			if err := r.load.restoreFromJournal(o, r.end, r.next, r.limit); err != nil {
+				return err
 			}
-			l.manager.opts.Logger.Warn("found invalid messages in log segment, truncating them",
-				"partition", l.partition, "file", o.path, "pos", end, "size", size, "err", corrupt.Err)
-			return end, nextOffset, nil
-		}
-		if err != nil {
-			return 0, 0, err
+			scan.reset(o.file.f, o.path, r.end, s.size.Load())
+			continue
+		case isCorrupt:
+			r.badTail = cmp.Or(r.badTail, corrupt.Err)
+			if pos, err = r.findResumption(o, pos); err != nil {
+				return err
+			}
+			scan.reset(o.file.f, o.path, pos, s.size.Load())
+			continue
+		case !ok:
+			return nil
 		}
 		if err := r.noteTimestamp(scan); err != nil {
-			return 0, 0, err
+			return err
 		}
-		if h.pos-lastIndexed > interval {
-			x.offsets.Append(index.Entry{Key: h.lastOffset - s.baseOffset, Value: uint32(h.pos)})
+		if r.badTail != nil {
+			if err := r.load.noteHole(s, r.next, h.baseOffset, r.badTail); err != nil {
+				return err
+			}
+		}
+		if h.pos-lastIndexed > interval || r.badTail != nil {
+			key := h.lastOffset
+			if r.badTail != nil {
+				key = h.baseOffset // a search for any offset of this batch must begin behind the bad bytes
+			}
+			x.offsets.Append(index.Entry{Key: key - s.baseOffset, Value: uint32(h.pos)})
 			x.maybeAppendTimeEntry(s)
 			lastIndexed = h.pos
-			r.indexedTrusted = r.indexedTrusted || h.lastOffset < r.trustedOffset
+			r.indexedTrusted = r.indexedTrusted || key < r.trustedOffset
 		}
 		r.markers = r.markers || (h.magic >= 2 && scan.batch.IsControl())
 		// Below the recovery point the epoch file is complete. It overrules the header if it has a checksum.
 		if !epochs.WasVerified() || h.lastOffset >= r.trustedOffset {
 			epochs.NoteRecovered(r.epochOf(&h), h.baseOffset)
 		}
-		end, nextOffset = h.end(), h.lastOffset+1
+		r.end, r.next, r.badTail = h.end(), h.lastOffset+1, nil
+	}
+}
+
+// findResumption returns the position at which the scan goes on after the bad batch at pos. That is the size of the segment if no
+// intact batch follows, or if the bad batch begins a tail that was never synced.
+func (r *segmentRecovery) findResumption(o *openSegment, pos int64) (int64, error) {
+	bad, size := pos, r.segment.size.Load()
+	if r.load.mayBeTorn(r.next) {
+		return size, nil
+	}
+	var walk damageTolerantScan
+	walk.reset(o.file.f, o.path, size, r.next, r.limit)
+	header, err := walk.bytes(pos, min(headerPeekSize, size-pos))
+	if err != nil {
+		return 0, err
+	}
+	// The value of a record can be a batch itself, and a search byte by byte would find that. So the length in the header counts first.
+	if h, err := parseBatchHeader(header, pos); err == nil {
+		isInterruptedWrite := h.end() > size && r.load.hasRecoveryPoint && r.next >= r.load.syncedEnd() && pos >= r.trustedPos
+		if isInterruptedWrite {
+			return size, nil
+		}
+		if h.end() < size && errors.Is(r.badTail, protocol.ErrBatchCRC) {
+			if b, _, err := walk.verifiedBatchAt(h.end()); err == nil && int64(binary.BigEndian.Uint64(b)) == h.lastOffset+1 {
+				pos = h.end() - 1
+			}
+		}
+	}
+	for {
+		if pos, err = walk.findNextBatchStart(pos + 1); err != nil || pos == size {
+			return size, err
+		}
+		b, _, err := walk.verifiedBatchAt(pos)
+		if err == nil {
+			return r.load.restoreBefore(o, bad, pos, r.next, int64(binary.BigEndian.Uint64(b)))
+		} else if !isCorruptBatch(err) {
+			return 0, err
+		}
 	}
 }
 
@@ -283,8 +344,7 @@ func (r *segmentRecovery) checkBatch(o *openSegment, scan *batchScanner, next in
 		if _, err := r.checkAgainstNextBatch(scan, next); err != nil {
 			return err // the base offset is damaged; batches left by a truncation would be in order
 		}
-		r.overlapped = true
-		return offsetConflictError(o.path, h, "the next segment begins at", r.limit)
+		return &CorruptBatchError{Path: o.path, Pos: h.pos, Err: fmt.Errorf("%w: %w", errBatchOffsets, errOverlap)}
 	}
 	trusted := h.end() <= r.trustedPos || h.lastOffset < r.trustedOffset
 	if !trusted {
@@ -418,7 +478,7 @@ func (l *Log) replayProducers(p *producer.StateManager, segments segmentList, fr
 	var index missingTxnAppender
 	var buf []byte
 	limit := l.manager.historyLimit()
-	return l.scanRange(segments, from, end, func(s *segment, scan *batchScanner) (err error) {
+	return l.scanAroundHoles(segments, from, end, func(s *segment, scan *batchScanner) (err error) {
 		if scan.header.magic < 2 || !scan.batch.HasProducerID() {
 			return nil
 		}

@@ -132,7 +132,7 @@ func TestWideSegmentWithSmallGapsIsSplitDespiteCrashes(t *testing.T) {
 	})
 }
 
-// Recovery cuts a damaged segment. Without recovery it stays as it is, and so do the segments after it.
+// A damaged segment stays as it is, and so do the segments after it. Recovery notes the damage.
 func TestDamagedSegmentIsNotSplit(t *testing.T) {
 	fourth := 2*len(transactionalBatch(t, 0, 1, 0)) + len(markerAt(1, 1, false))
 	for name, damage := range map[string]func([]byte){
@@ -145,8 +145,8 @@ func TestDamagedSegmentIsNotSplit(t *testing.T) {
 				fsys := wideLog(t, indexed, damage)
 				return testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys }).Get(testPartition)
 			}
-			if l := open(false); l.LogEndOffset() != 3 {
-				t.Errorf("after recovery the log ends at %d", l.LogEndOffset())
+			if l := open(false); l.LogEndOffset() != 5*farOffset+1 || len(l.Damage()) == 0 || l.Damage()[0].From != 3 {
+				t.Errorf("after recovery the log ends at %d, and has the holes %v", l.LogEndOffset(), holesOf(l))
 			}
 			if l := open(true); l.LogEndOffset() != 5*farOffset+1 || l.SegmentCount() != 2 {
 				t.Errorf("without recovery the log has %d segments and ends at %d", l.SegmentCount(), l.LogEndOffset())

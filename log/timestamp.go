@@ -270,6 +270,10 @@ func (l *Log) retentionTimestampLocked(s *segment) (int64, error) {
 		later, err := l.retentionTimestampLocked(segments[i])
 		return max(t, later), err
 	}
+	if s == segments.active() && l.damageErrorIn(s.baseOffset, l.LogEndOffset()) != nil {
+		modified, err := l.lastModified(s)
+		return max(t, modified), err
+	}
 	return t, nil
 }
 

@@ -242,6 +242,10 @@ func (l *Log) invalidateSyncRecordsAbove(offset int64) error {
 	if err := dir.progress.invalidateNote(l); err != nil {
 		return err
 	}
+	// If a failing disk dropped the invalidation, the next start would take the truncated records for lost.
+	if err := dir.progress.sync(); err != nil {
+		return err
+	}
 	if err := l.syncAndVoidJournalLocked(); err != nil {
 		return err
 	}
@@ -259,6 +263,20 @@ func (l *Log) invalidateSyncRecordsAbove(offset int64) error {
 	l.durableOffset.Store(min(l.durableOffset.Load(), offset))
 	l.syncedOffset.Store(min(l.syncedOffset.Load(), offset))
 	return nil
+}
+
+// clearRecoveryPointLocked is called before all segments are deleted. If a crash interrupts that, the next start would otherwise find
+// a log that ends below its recovery point, and take that for damage.
+func (l *Log) clearRecoveryPointLocked() error {
+	recoveryPoint := l.recoveryPoint.Swap(0)
+	if recoveryPoint == 0 {
+		return nil
+	}
+	err := l.location.Load().dir.recoveryPoints.write()
+	if err != nil {
+		l.recoveryPoint.Store(recoveryPoint)
+	}
+	return err
 }
 
 // lowerStartLocked lowers the log start offset and writes its checkpoint, before a truncation below that offset changes
@@ -409,6 +427,9 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
 	if err := l.invalidateSyncRecordsAbove(offset); err != nil {
+		return err
+	}
+	if err := l.clearRecoveryPointLocked(); err != nil {
 		return err
 	}
 	segments, committed := *l.segments.Load(), offset < l.HighWatermark()

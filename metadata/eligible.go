@@ -68,6 +68,8 @@ type ReplicaLog struct {
 	TopicID   protocol.UUID
 	Partition int32
 	End       LogEnd
+	// IsShort says that the log is known to lack records that it had. It counts as crashed, even if its broker has stopped cleanly.
+	IsShort bool
 }
 
 // RequiredInSync returns how many replicas of a partition must be in sync for a commit. That is minISR, the value of

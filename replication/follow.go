@@ -42,6 +42,7 @@ func (p *Partition) appendFromLeader(leaderEpoch int32, batches []byte, leaderHi
 		if err != nil {
 			return info, err
 		}
+		l.SetLeaderAcks(false) // the leader has all that this log had before
 		p.Traffic.ReplicationBytesIn.Add(int64(info.Size))
 		// The leader's high watermark waits for every in-sync replica. So if it has already passed these batches, this replica is not in
 		// sync, and is copying old records. Old records can name millions of producers that expired long ago. NoteCopied lets the log

@@ -24,6 +24,9 @@ func (p *Partition) AcknowledgeUnreplicated(a Acknowledgement) bool {
 	// sees our offset, and reports the followers that lack these records. In the opposite order, both sides could miss each
 	// other, and the next leader could lack records that we have acknowledged.
 	raise(&p.acknowledgedEnd, a.Offset)
+	if l := p.log.Load(); l != nil && len(p.role.Load().Replicas) > 1 {
+		l.SetLeaderAcks(true)
+	}
 	return !p.isHandedOver(a.LeaderEpoch) && p.LeadsIn(a.LeaderEpoch)
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -61,5 +62,40 @@ func TestFormerLeaderSavesWhatItHasAcknowledged(t *testing.T) {
 		if saved := m.opts.Logs.SavedTails(); len(saved) != wantSaved {
 			t.Errorf("with %d acknowledged records, the saved copies are %v", acknowledged, saved)
 		}
+	}
+}
+
+func TestFormerLeaderSavesWhatItHasAcknowledgedBeforeARestart(t *testing.T) {
+	for wantSaved, isAcknowledged := range []bool{false, true} {
+		dir := t.TempDir()
+		start := func() *Manager {
+			logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{dir}, NodeID: 1, NoBackground: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return NewManager(Options{BrokerID: 1, Logs: logs})
+		}
+		kill := func(m *Manager) {
+			m.Close()
+			m.opts.Logs.Discard()
+		}
+		m := start()
+		p := mustApply(t, m, command(1, 1, 0, 0, 1, 2, 3))
+		appendTo(t, p, "copied")
+		appendTo(t, p, "not copied")
+		if isAcknowledged {
+			p.AcknowledgeUnreplicated(Acknowledgement{Offset: 2})
+		}
+		m.opts.Logs.RunWatermarkCheckpoint()
+		kill(m)
+
+		m = start()
+		if err := mustApply(t, m, command(2, 1, 1, 1, 2, 3)).truncateDiverging(1, 0, 1); err != nil {
+			t.Fatal(err)
+		}
+		if saved := m.opts.Logs.SavedTails(); len(saved) != wantSaved {
+			t.Errorf("acknowledged: %v, and the saved copies are %v", isAcknowledged, saved)
+		}
+		kill(m)
 	}
 }

@@ -278,6 +278,9 @@ func (m *Manager) createPartition(c *Command, cfg *log.Config, traffic *Traffic)
 		}
 		return p
 	}
+	if l.HasLeaderAcks() { // the earlier process does not say how far it has acknowledged
+		p.acknowledgedEnd.Store(l.LogEndOffset())
+	}
 	p.log.Store(l)
 	return p
 }

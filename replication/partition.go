@@ -63,7 +63,7 @@ type Partition struct {
 	// Manager.CancelHandOver is called.
 	appendsStopped atomic.Bool
 
-	acknowledgedEnd atomic.Int64 // one past the last record that this process has acknowledged without replication
+	acknowledgedEnd atomic.Int64 // one past the last record that this broker may have acknowledged without replication
 	handedOverBelow atomic.Int64 // in leader epochs below this one, only replicated records are acknowledged
 
 	leaderMu  sync.Mutex

@@ -19,7 +19,8 @@ type EmptyDiskError struct {
 }
 
 func (e *EmptyDiskError) Error() string {
-	return fmt.Sprintf("a data directory is new, and this broker has no log of %v. It is in the ISR %v, and no other broker of that ISR runs: "+
+	return fmt.Sprintf("a data directory is new or was removed, and this broker has no log of %v. "+
+		"It is in the ISR %v, and no other broker of that ISR runs: "+
 		"it would lead, and the other replicas of %v would drop their records", e.Partition, e.ISR, e.Replicas)
 }
 
@@ -27,6 +28,9 @@ func (e *EmptyDiskError) Error() string {
 // which disk a replica is on, so only the broker can find out that it must not be elected. A broker that was killed stays
 // registered until its session expires, so another registered ISR member may in fact be dead. The check is therefore
 // repeated for up to two session timeouts.
+//
+// It waits in the same way while it shares an ISR with a short log, so that a complete replica can lead and the controller takes this
+// broker out. After that time it goes on, because the others may be short too, and would then wait for ever.
 func (s *Store) awaitLeavingISRs(ctx context.Context, clusterID string) error {
 	for deadline := time.Now().Add(2 * s.opts.SessionTimeout); ; {
 		inISR, err := s.isInReplicatedISR(clusterID)
@@ -41,8 +45,8 @@ func (s *Store) awaitLeavingISRs(ctx context.Context, clusterID string) error {
 	}
 }
 
-// isInReplicatedISR reports whether this broker is in the ISR of a replicated partition whose log it lacks. It returns an
-// [EmptyDiskError] if no other member of such an ISR is registered.
+// isInReplicatedISR reports whether this broker is in the ISR of a replicated partition whose log it lacks, or shares one with a
+// short log. It returns an [EmptyDiskError] if it lacks a log, and no other member of that ISR is registered.
 func (s *Store) isInReplicatedISR(clusterID string) (inISR bool, err error) {
 	deleted, err := s.session.children(deleteTopicsPath)
 	if err != nil {
@@ -71,7 +75,8 @@ func (s *Store) isInReplicatedISR(clusterID string) (inISR bool, err error) {
 					continue // never online, no other copy to protect, or this broker is not in the ISR
 				}
 				partition := protocol.TopicPartition{Topic: topic, Partition: int32(i)}
-				if !s.opts.LacksLog(partition) {
+				inISR = inISR || (len(p.ISR) > 1 && s.opts.IsShort != nil && s.opts.IsShort(partition))
+				if s.opts.LacksLog == nil || !s.opts.LacksLog(partition) {
 					continue
 				}
 				inISR = true

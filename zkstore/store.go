@@ -37,8 +37,11 @@ type Options struct {
 	ClusterID         string // the expected id; "" accepts any cluster, or generates an id for a new one
 	// CloseIfNew closes the cluster to Apache Kafka if this store generates its id, and no broker has used the znodes before.
 	CloseIfNew bool
-	// LacksLog is set if a data directory of the broker is new. It reports whether the broker has no log of a partition. Open
-	// may then return an [EmptyDiskError].
+	// IsShort is set if the broker has a log that lacks records which it had, and reports whether that is so for a partition. Open then
+	// waits a while for the other replicas in sync.
+	IsShort func(protocol.TopicPartition) bool
+	// LacksLog is set if a data directory of the broker is new or was removed. It reports whether the broker has no log of a partition.
+	// Open may then return an [EmptyDiskError].
 	LacksLog   func(protocol.TopicPartition) bool
 	Controller controller.Options
 	// A controller balances leaders every RebalanceInterval (leader.imbalance.check.interval.seconds; 300 s), unless
@@ -326,7 +329,8 @@ func (s *Store) beginSession(ctx context.Context) error {
 	if _, err := s.checkOwnZnode(); err != nil {
 		return err
 	}
-	if s.opts.LacksLog != nil && s.Image().ClusterID() == "" { // in the first session, before this broker can become the controller
+	// The check runs in the first session, before this broker can become the controller.
+	if (s.opts.LacksLog != nil || s.opts.IsShort != nil) && s.Image().ClusterID() == "" {
 		if err := s.awaitLeavingISRs(ctx, clusterID); err != nil {
 			return err
 		}

@@ -40,7 +40,9 @@ func (n *Node) replicaLogs() []metadata.ReplicaLog {
 		if l.Err() != nil {
 			continue
 		}
-		logs = append(logs, describeLog(l))
+		described := describeLog(l)
+		described.IsShort = l.IsShort()
+		logs = append(logs, described)
 	}
 	// A log that is left out counts as gone, and a shorter one could then lead. So these count as the longest until the next start.
 	for tp, id := range n.opts.Logs.UnloadedLogs() {
@@ -75,6 +77,9 @@ func (n *Node) unlistedLogs() (logs []metadata.ReplicaLog) {
 }
 
 func describeLog(l *log.Log) metadata.ReplicaLog {
-	end := metadata.LogEnd{LeaderEpoch: l.LatestEpoch(), Offset: l.LogEndOffset()}
+	end := metadata.LogEnd{LeaderEpoch: l.LatestEpoch(), Offset: l.IntactEnd()}
+	if end.Offset < l.LogEndOffset() {
+		end.LeaderEpoch = l.EpochForOffset(end.Offset - 1)
+	}
 	return metadata.ReplicaLog{TopicID: l.TopicID(), Partition: l.Partition().Partition, End: end}
 }

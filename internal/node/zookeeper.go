@@ -6,10 +6,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,12 +18,9 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/base/fips"
-	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/zkstore"
 	"github.com/twmb/franz-go/pkg/sasl"
 )
@@ -111,10 +106,7 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	options.RequireProtection = c.IsStrict()
 	// Apache Kafka does not start on ZooKeeper with this protocol, so the file is not meant for a rollback.
 	options.CloseIfNew = slices.Contains(b.Group.RebalanceProtocols, "consumer")
-	missing := missingMetaProperties(b.LogDirs)
-	if len(missing) > 0 {
-		options.LacksLog = func(p protocol.TopicPartition) bool { return n.logs.Get(p) == nil }
-	}
+	giveUp := n.guardLostLogs(&options, b.LogDirs)
 	opened, err := zkstore.Open(ctx, options)
 	if moved, ok := errors.AsType[*zkstore.MovedError](err); ok {
 		return moved
@@ -124,10 +116,8 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	}
 	var empty *zkstore.EmptyDiskError
 	if errors.As(err, &empty) {
-		identity := suggest.Join("&&", suggest.Command("echo broker.id=%d", options.NodeID), suggest.Command("echo cluster.id=%s", empty.ClusterID))
 		return fmt.Errorf("%w. Mount the old disk, or start the other brokers first; if none of them is in the ISR, elect one by "+
-			"`barnabas cluster elect TOPIC --unclean --execute`. To give the records up instead: %s",
-			err, suggest.Join("|", identity.Subshell(), suggest.Command("tee %s", missing)).Bare())
+			"`barnabas cluster elect TOPIC --unclean --execute`. To give the records up instead: %s", err, giveUp(empty.ClusterID).Bare())
 	}
 	if open, ok := errors.AsType[*zkstore.OpenZnodesError](err); ok {
 		return checkZnodeProfile(c, open)
@@ -145,6 +135,9 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 			fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the chroot path in zookeeper.connect correct?",
 				count, b.ZooKeeper.Connect), opened.Close())
 	}
+	if err := n.storeDirCount(b.LogDirs); err != nil {
+		logger.Warn("cannot store the number of data directories, so the next start may not notice that one was removed", "err", err)
+	}
 	if opened.Supports(metadata.NewGroups) != nil {
 		logger.Info("this cluster is open to Apache Kafka's brokers, so it has no consumer (KIP-848), share or streams groups; " +
 			"`barnabas cluster close-to-apache` turns them on, and ends the way back to Apache Kafka: no broker can be rolled back afterwards")
@@ -158,16 +151,6 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 
 // IsIDInUse reports whether a start has failed because a running broker has the same id in ZooKeeper.
 func IsIDInUse(err error) bool { return errors.As(err, new(*zkstore.IDInUseError)) }
-
-// missingMetaProperties returns the paths at which data directories lack their meta.properties. Such a directory is new.
-func missingMetaProperties(dirs []string) (paths []string) {
-	for _, dir := range dirs {
-		if _, err := log.ReadMetaProperties(log.OS{}, dir); errors.Is(err, fs.ErrNotExist) {
-			paths = append(paths, filepath.Join(dir, log.MetaPropertiesName))
-		}
-	}
-	return paths
-}
 
 // zooKeeperDialer connects the store to the inter-broker listeners. It has the settings of the file until the store has read the
 // dynamic ones, and uses the broker's dialer once that runs.

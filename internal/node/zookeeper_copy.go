@@ -146,6 +146,23 @@ func (c *ZooKeeperSnapshot) checkNotStale(logs *log.Manager) error {
 				"Delete the copy with barnabas migrate cancel, set zookeeper.connect again, and make a new copy when all brokers have stopped", c.Path, tp)
 		}
 	}
+	return checkInSyncLogsExist(image, logs)
+}
+
+// checkInSyncLogsExist returns an error if the broker has no log of a replicated partition in whose ISR it is. ZooKeeper has not recorded
+// the directories of the replicas, so the controller would elect this one, and the others would truncate their logs to match.
+func checkInSyncLogsExist(image *metadata.Image, logs *log.Manager) error {
+	for topic := range image.Topics() {
+		for i, p := range topic.Partitions {
+			tp := protocol.TopicPartition{Topic: topic.Name, Partition: int32(i)}
+			wasOnline := p.PartitionEpoch > 0
+			if wasOnline && len(p.Replicas) > 1 && p.InISR(logs.NodeID()) && logs.HasNoTrace(tp) {
+				return fmt.Errorf("this broker has no log of %v, although it is in the ISR %v: it could lead, and the other replicas would drop "+
+					"their records. Nothing has been touched. Mount the old disk, and check log.dirs. If the disk is lost, run barnabas migrate cancel "+
+					"on all brokers, and replace the disk while the cluster runs on ZooKeeper", tp, p.ISR)
+			}
+		}
+	}
 	return nil
 }
 

@@ -123,8 +123,11 @@ func (c *Controller) replaceIncarnation(m *metadata.Image, broker *metadata.Brok
 				}
 				continue
 			}
-			isIntact, end := logs.find(partitionKey{t.ID, int32(i)})
-			if p.Leader == metadata.NoLeader && (isIntact || !c.hasBetterReplica(m, p, broker.ID)) {
+			key := partitionKey{t.ID, int32(i)}
+			isIntact, end := logs.find(key)
+			// A crash may have cost nothing, but a short log has certainly lost records. So any other replica in sync is worth the wait.
+			mustYield := logs.short[key] && len(p.ISR) > 1
+			if p.Leader == metadata.NoLeader && !mustYield && (isIntact || !c.hasBetterReplica(m, p, broker.ID)) {
 				continue // the partition has waited for this broker to come back
 			}
 			b := c.newDeparture(m, t, int32(i), broker.ID)

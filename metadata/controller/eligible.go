@@ -15,7 +15,7 @@ import (
 //
 //  1. In sync.
 //  2. Eligible: it has left an ISR that is below the minimum now. It is elected if no replica in sync can lead.
-//  3. Last known: it was in sync or eligible, and has returned from an unclean stop. Its log end is noted.
+//  3. Last known: it was in sync or eligible, and has returned from an unclean stop or with a short log. Its log end is noted.
 //  4. Behind. An eligible replica is, as soon as the ISR has the minimum again. A last known one is when the leader proposes
 //     such an ISR: until then, the other replicas in sync may have stopped at the same moment, and may return with less.
 //
@@ -271,15 +271,19 @@ func (b *partitionChange) hasWorkingLog(id int32) bool {
 type returningLogs struct {
 	isClean bool
 	ends    map[partitionKey]metadata.LogEnd // nil if the broker has not listed its logs
+	short   map[partitionKey]bool
 }
 
 func newReturningLogs(r *metadata.BrokerRegistration, isClean bool) returningLogs {
-	logs := returningLogs{isClean: isClean}
+	logs := returningLogs{isClean: isClean, short: map[partitionKey]bool{}}
 	if r.Logs != nil {
 		logs.ends = make(map[partitionKey]metadata.LogEnd, len(r.Logs))
 	}
 	for _, l := range r.Logs {
 		logs.ends[partitionKey{l.TopicID, l.Partition}] = l.End
+		if l.IsShort {
+			logs.short[partitionKey{l.TopicID, l.Partition}] = true
+		}
 	}
 	return logs
 }
@@ -288,7 +292,7 @@ func newReturningLogs(r *metadata.BrokerRegistration, isClean bool) returningLog
 func (l returningLogs) find(key partitionKey) (isIntact bool, end *metadata.LogEnd) {
 	found, isListed := l.ends[key]
 	switch {
-	case l.isClean && (isListed || l.ends == nil):
+	case l.isClean && !l.short[key] && (isListed || l.ends == nil):
 		return true, nil
 	case isListed:
 		return false, &found

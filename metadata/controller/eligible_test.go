@@ -3,6 +3,7 @@ package controller
 import (
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"testing"
@@ -37,6 +38,7 @@ var twoEverywhere = map[int32]int{1: 2, 2: 2, 3: 2}
 const (
 	clean, unclean = true, false
 	noLog          = -1
+	shortLog       = 7 // a log with this end reports that it is short
 )
 
 // start registers and unfences a new process of a broker, whose log ends at an offset.
@@ -59,7 +61,7 @@ func (w *eligibleWorld) registration(id int32, isClean bool, end int64) []metada
 		r.PreviousEpoch = old.Epoch
 	}
 	if end != noLog {
-		r.Logs = append(r.Logs, metadata.ReplicaLog{TopicID: protocol.UUID{7}, End: metadata.LogEnd{Offset: end}})
+		r.Logs = append(r.Logs, metadata.ReplicaLog{TopicID: protocol.UUID{7}, End: metadata.LogEnd{Offset: end}, IsShort: end == shortLog})
 	}
 	records, _, err := w.c.RegisterBroker(w.image, r, w.image.Version()+1)
 	if err != nil {
@@ -244,6 +246,45 @@ func TestLongestLogLeadsAfterAllBrokersHaveCrashed(t *testing.T) {
 			w.want(state)
 			if w.partition().Recovery != metadata.LeaderRecovered {
 				t.Error("the election counts as unclean")
+			}
+		})
+	}
+}
+
+func TestShortReplicaYieldsAfterCleanStop(t *testing.T) {
+	w := newEligibleWorld(t, twoEverywhere, 1, 2, 3)
+	w.fence(3, 2, 1)
+	w.start(1, clean, shortLog)
+	w.want("-1 [2] [] [1]")
+	w.start(2, clean, 100)
+	w.want("2 [2] [] [1]")
+}
+
+func TestShortReplicaWaitsForReplicasInSyncThatAreDown(t *testing.T) {
+	for name, minISR := range map[string]map[int32]int{"with eligible replicas": twoEverywhere, "without them": nil} {
+		t.Run(name, func(t *testing.T) {
+			w := newEligibleWorld(t, minISR, 1, 2, 3)
+			noLeader := metadata.NoLeader
+			records := []metadata.Record{&metadata.PartitionChangeRecord{TopicID: protocol.UUID{7}, Leader: &noLeader}}
+			for id := int32(1); id <= 3; id++ {
+				records = append(records, brokerChangeRecord(w.image.Broker(id), true, false))
+			}
+			w.image = imageAfter(w.image, records)
+			clear(w.c.sessions)
+			for id := int32(1); id <= 3; id++ {
+				if leader := w.partition().Leader; leader != metadata.NoLeader {
+					t.Fatalf("broker %d leads before broker %d is back", leader, id)
+				}
+				// The world's invariants do not allow for a cluster whose brokers have all stopped together.
+				w.image = imageAfter(w.image, w.registration(id, clean, shortLog))
+				records, _, err := w.c.Heartbeat(w.image, metadata.BrokerHeartbeat{ID: id, Epoch: w.image.Broker(id).Epoch, ImageVersion: math.MaxInt64})
+				if err != nil {
+					t.Fatal(err)
+				}
+				w.image = imageAfter(w.image, records)
+			}
+			if w.partition().Leader == metadata.NoLeader {
+				t.Error("all replicas are short, and none leads")
 			}
 		})
 	}

@@ -111,6 +111,9 @@ func (r *run) loseHalfOfLog(n *cluster.Node, topic string) error {
 		if err == nil {
 			err = os.Truncate(segment, info.Size()/2)
 		}
+		if err == nil {
+			err = os.Remove(filepath.Join(filepath.Dir(dir), ".barnabas-progress")) // a reboot makes its notes invalid
+		}
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}

@@ -83,6 +83,34 @@ func TestLastReplicaInSyncDoesNotStartWithOneEmptyDisk(t *testing.T) {
 	must(one.Start())
 }
 
+// The directory with the only in-sync replica of a partition is removed from log.dirs.
+func TestLastReplicaInSyncDoesNotStartWithoutItsDirectory(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, nil, peers.Barnabas, peers.Barnabas)
+	c.CreateTopic("orders", []int32{1, 2})
+	c.Produce("orders", 1, "at first")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	one, two := c.Brokers[1], c.Brokers[2]
+	must(two.Stop(time.Minute))
+	c.WaitForISR("orders", 1, 1)
+	must(one.Stop(time.Minute))
+	path, added := filepath.Join(one.Options.Dir, "server.properties"), t.TempDir()
+	settings, err := os.ReadFile(path)
+	must(err)
+	must(os.WriteFile(path, fmt.Appendf(settings, "\nlog.dirs=%s,%s\n", added, one.DataDir), 0o600))
+	must(one.Start())
+	must(one.Stop(time.Minute))
+
+	must(os.WriteFile(path, fmt.Appendf(settings, "\nlog.dirs=%s\n", added), 0o600))
+	must(exec.Command("sh", "-c", startOnEmptyDisk(t, one)).Run())
+	must(one.Start())
+}
+
 // startOnEmptyDisk empties a broker's DataDir, and expects its start to fail. It returns the command that the log names.
 func startOnEmptyDisk(t *testing.T, b *cluster.Node) string {
 	t.Helper()
@@ -102,5 +130,5 @@ func startOnEmptyDisk(t *testing.T, b *cluster.Node) string {
 	if !ok {
 		t.Fatalf("%v: %s", err, log)
 	}
-	return regexp.MustCompile(`\(echo .*meta\.properties`).FindString(words)
+	return regexp.MustCompile(`\(echo .*meta\.properties|rm .*dir-count`).FindString(words)
 }

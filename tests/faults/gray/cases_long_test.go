@@ -277,6 +277,7 @@ func longestLogLeads(s *scene) {
 	}
 	for i, n := range brokers {
 		n.Kill()
+		s.must(os.RemoveAll(filepath.Join(n.Disks[0].Dir, ".barnabas-progress"))) // a reboot makes its notes invalid
 		for partition := range brokers {
 			if partition == i {
 				continue

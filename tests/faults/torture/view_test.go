@@ -66,12 +66,12 @@ func readView(addr string, partitions []protocol.TopicPartition) (*view, error) 
 	return v, errors.Join(c.readCommits(v), c.readTransaction(v))
 }
 
-// untilLoaded asks a coordinator until it has loaded its partition. Without the partition it
-// never does.
+// untilLoaded asks a coordinator until it has loaded its partition. Without the partition, or with
+// damage in it, it never does.
 func (v *view) untilLoaded(ask func() (protocol.ErrorCode, error)) (protocol.ErrorCode, error) {
 	offline := false
 	for tp, p := range v.partitions {
-		offline = offline || (isInternal(tp) && p.code != 0)
+		offline = offline || (isInternal(tp) && (p.code != 0 || len(p.problems) > 0))
 	}
 	var code protocol.ErrorCode
 	err := testkit.Poll(context.Background(), "a coordinator to load", func() (err error) {

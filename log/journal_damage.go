@@ -1,0 +1,148 @@
+package log
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// A start finds an invalid frame in the journal for one of two reasons. A power cut has torn it, so its records were never acknowledged.
+// Or the disk has damaged it after its sync. Later frames tell which, because each names the oldest frame that was not synced when it
+// began. Damage to the last frames therefore looks like a power cut.
+//
+// In both cases the valid frames behind it are used. After damage, the logs that lack the frame's batches have a hole, see load_damage.go.
+
+// invalidFrame is the place in a file at which one or more frames are not valid.
+type invalidFrame struct {
+	sequence uint64 // that of the first of them; at the beginning of a file, that of the last
+	bytes    []byte // from there up to the next valid frame
+}
+
+// assessDamage completes the contents of all files, which are sorted. It sets journalRecord.followsSynced, adds what can be saved of
+// damaged frames, and logs the damage. It reports whether a synced frame is damaged.
+func (j *journal) assessDamage(files []*journalFile, contents map[*journalFile]*journalContent) (isDamaged bool) {
+	logger := j.dir.manager.opts.Logger
+	var unsynced uint64
+	for i, f := range files {
+		c := contents[f]
+		// A file is emptied by giving its header a new salt, so without the header its frames seem valid again. That does no harm if
+		// the next file continues them. Otherwise a file in between is gone, and may have voided them.
+		if c.hasBadHeader && i+1 < len(files) && contents[files[i+1]].first > c.last+1+uint64(len(c.invalid)) {
+			logger.Error("the header of a file of the journal is damaged, and the file is not used", "file", f.path)
+			*c, isDamaged = journalContent{}, true
+		} else if c.hasBadHeader {
+			logger.Error("the header of a file of the journal is damaged; its intact frames are used", "file", f.path)
+		}
+		unsynced = max(unsynced, c.unsynced)
+	}
+	for _, f := range files {
+		c := contents[f]
+		for _, frame := range c.invalid {
+			if frame.sequence >= unsynced {
+				continue
+			}
+			logger.Error("a synced frame of the journal is damaged; a log that lacks its records is reported as damaged",
+				"file", f.path, "sequence", frame.sequence)
+			c.records, isDamaged = append(c.records, frame.salvage()...), true
+		}
+		slices.SortStableFunc(c.records, func(a, b journalRecord) int { return cmp.Compare(a.sequence, b.sequence) })
+		for i := range c.records {
+			c.records[i].followsSynced = !c.isV1 && c.records[i].sequence <= unsynced
+		}
+	}
+	return isDamaged
+}
+
+// salvage returns what is left of the records of a frame that was synced.
+//
+// A batch has a checksum of its own, but the fields that name its log have none. So the intact records are used only if a bad batch in
+// another record explains why the frame is invalid. Otherwise a changed partition number could put batches into another log. Of
+// the other records only the offsets are kept, so that their logs notice the loss.
+func (f invalidFrame) salvage() (saved []journalRecord) {
+	if len(f.bytes) < journalFrameHeaderSize {
+		return nil
+	}
+	frame, _ := cutJournalFrame(f.bytes)
+	if len(frame) <= journalFrameHeaderSize {
+		frame = f.bytes // its length is damaged
+	}
+	records, _ := cutJournalRecords(frame, f.sequence)
+	isExplained := slices.ContainsFunc(records, func(r journalRecord) bool { return !r.hasIntactBatches() })
+	for _, r := range records {
+		h, err := parseBatchHeader(r.batches, 0)
+		switch {
+		case r.voids && isExplained:
+		case err != nil || h.baseOffset != r.offset:
+			continue
+		case !isExplained || !r.hasIntactBatches():
+			r.lostEnd, r.batches = r.plausibleEnd(), nil
+		}
+		saved = append(saved, r)
+	}
+	return saved
+}
+
+func (r *journalRecord) hasIntactBatches() bool {
+	for b := r.batches; len(b) > 0; {
+		_, _, size, err := protocol.PeekBatch(b)
+		if err != nil || size > len(b) || protocol.CheckCRC(b[:size]) != nil {
+			return false
+		}
+		b = b[size:]
+	}
+	return true
+}
+
+// plausibleEnd returns the offset at which a damaged record ends at least. A header counts only if its fields agree with each other.
+func (r *journalRecord) plausibleEnd() int64 {
+	end := r.offset
+	for b := r.batches; len(b) > 0; {
+		h, full, err := parseFullHeader(b, 0)
+		if err != nil || h.baseOffset != end || h.size > int64(len(b)) || int64(full.RecordCount) != h.lastOffset-end+1 {
+			return end + 1
+		}
+		end, b = h.lastOffset+1, b[h.size:]
+	}
+	return end
+}
+
+// parseJournalWithoutHeader is for a file whose header is invalid. Such a file has no frames if the process ended while it prepared
+// the file. Otherwise the salt is lost, but the checksums need only its seed, and any one frame gives that.
+func parseJournalWithoutHeader(b []byte) journalContent {
+	const blockSize = 512 // all block sizes are multiples of it
+	for pos := blockSize; pos < len(b); pos += blockSize {
+		frame, sequence := cutJournalFrame(b[pos:])
+		if sequence == 0 || len(frame) > 2*maxRoundSize {
+			continue
+		}
+		records, trailer := cutJournalRecords(frame, sequence)
+		isBad := func(r journalRecord) bool { return !r.hasIntactBatches() }
+		if len(records) == 0 || len(trailer) > journalTrailerSize || slices.ContainsFunc(records, isBad) {
+			continue
+		}
+		c := parseJournalFrames(b, seedOf(frame), blockSize)
+		if pos == journalMaxBlockSize && len(c.invalid) > 0 && c.invalid[0].sequence < c.first {
+			c.invalid = c.invalid[1:] // the padding of a header with large blocks
+		}
+		c.hasBadHeader = true
+		return c
+	}
+	return journalContent{}
+}
+
+// seedOf returns the seed with which a frame's checksum is right. It undoes the steps of the CRC from the last byte to the first.
+// The entries of the CRC's table differ in their highest bytes, so each step shows which entry it has used.
+func seedOf(frame []byte) uint32 {
+	var entryOf [256]byte
+	for i, entry := range progressTable {
+		entryOf[entry>>24] = byte(i)
+	}
+	crc := ^binary.BigEndian.Uint32(frame)
+	for _, b := range slices.Backward(frame[4:]) {
+		i := entryOf[crc>>24]
+		crc = (crc^progressTable[i])<<8 | uint32(i^b)
+	}
+	return ^crc
+}
