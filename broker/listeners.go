@@ -31,6 +31,8 @@ func (b *Broker) listen(ctx context.Context, cfg config.Listener) (*listener, er
 	l := &listener{name: cfg.Name, cfg: cfg, security: authentication, advertisedHost: cfg.AdvertisedHost, advertisedPort: cfg.AdvertisedPort}
 	o := network.ListenerOptions{Name: cfg.Name, Host: cfg.Host, Port: cfg.Port, Authenticator: b.authenticator(cfg, authentication), InterBroker: cfg.InterBroker}
 	c := b.Config()
+	// A localhost that the user wrote binds one address, as on Apache Kafka. With ::1 too, ACLs for the host 127.0.0.1 would miss some clients.
+	o.BothLoopbacks = c.IsLocalByDefault()
 	o.ProxyNetworks = c.ProxyNetworks(cfg.Name)
 	o.CertificateLogin = c.ListenerSwitch(cfg.Name, config.CertificateLoginKey)
 	// Kafka's default of 100 KB would disable the kernel's automatic buffer size, and a request of 1 MB would then cost a

@@ -255,7 +255,6 @@ The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), s
 |---|---|
 | ` + "`/metrics`" + ` | metrics in Prometheus' text format, with gzip if the request accepts it; 503 above 4 scrapes at once, or 2 per address |
 | ` + "`/metrics?partitions=false`" + ` | the same without those of each topic and partition, of which there may be many thousands |
-| ` + "`/acls/unused`" + ` | the ACLs that have decided nothing since the broker started, in JSON: what ` + "`barnabas acl lint --admin`" + ` reads |
 | ` + "`/livez`" + ` | 200 as soon as the process is up, also while logs are being recovered |
 | ` + "`/readyz`" + ` | 200 while the broker serves clients, is not fenced and has caught up; else 503. See [the rules](cluster-rules.md#readiness) |
 | ` + "`/debug/pprof/`" + ` | profiles for ` + "`go tool pprof`" + ` |

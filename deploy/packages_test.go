@@ -140,7 +140,8 @@ export BARNABAS_BOOTSTRAP=127.0.0.1:%d
 stat -c '%%U %%a' /var/lib/barnabas
 stat -c '%%U %%G %%a' /etc/barnabas/server.properties
 bash -c '. /usr/share/bash-completion/completions/barnabas; COMP_WORDS=(barnabas topi) COMP_CWORD=1; __start_barnabas; echo "completed: $COMPREPLY"'
-sed -i 's|^listeners=.*|listeners=PLAINTEXT://127.0.0.1:%d|' /etc/barnabas/server.properties
+%s /packages/old 2>&1 | sed 's/^/unedited: /'
+sed -i 's|^#listeners=.*|listeners=PLAINTEXT://127.0.0.1:%d|' /etc/barnabas/server.properties
 serve barnabas produce -q events kept
 %s /packages/new
 barnabas version
@@ -158,13 +159,18 @@ stat -c 'owner %%u' /var/lib/barnabas
 ls /usr/bin/barnabas /var/lib/barnabas/meta.properties 2>&1 || true
 END
 chroot root sh /packages/test || { cat root/packages/log; exit 1; }
-`, dir, packageOf(t, tt.format, oldVersion), packageOf(t, tt.format, newVersion), port, tt.install, port, tt.upgrade, tt.upgrade, tt.remove)
+`, dir, packageOf(t, tt.format, oldVersion), packageOf(t, tt.format, newVersion), port, tt.install, tt.upgrade, port, tt.upgrade, tt.upgrade, tt.remove)
 			out := run(t, "unshare", "--mount", "--propagation", "private", "sh", "-c", script)
 			for _, want := range []string{"barnabas 750\n", "completed: topic\n", "root barnabas 640\n", "barnabas " + newVersion + "\n",
 				"\nkept\n", "cannot restart\n", "owner 12345\n", "cannot access '/usr/bin/barnabas'", "\n/var/lib/barnabas/meta.properties\n"} {
 				if !strings.Contains(out, want) {
 					t.Errorf("%q is missing", want)
 				}
+			}
+			// Only the upgrade with the package's own file says how to open the port.
+			const advice = "barnabas: add the line listeners=PLAINTEXT://:9092"
+			if strings.Count(out, advice) != 1 || !strings.Contains(out, "unedited: "+advice) {
+				t.Errorf("want %q once, at the upgrade with the unedited file", advice)
 			}
 			if t.Failed() {
 				t.Log(out)

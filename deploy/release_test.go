@@ -293,7 +293,7 @@ chroot root sh /test
 func (r *release) testChart(t *testing.T) {
 	chart := r.file(t, "barnabas-VERSION.tgz")
 	helm := filepath.Join(tools.FromCondaForge(t, "kubernetes-helm"), "helm")
-	run(t, helm, "lint", "--strict", chart)
+	run(t, helm, "lint", "--strict", chart, "--set", "security.enabled=true")
 	if about := run(t, helm, "show", "chart", chart); !strings.Contains(about, "\nversion: "+r.version+"\n") {
 		t.Errorf("the chart has another version:\n%s", about)
 	}
@@ -302,7 +302,7 @@ func (r *release) testChart(t *testing.T) {
 		want = *releaseImage + ":" + r.version + "-minimal"
 	}
 	for _, replicas := range []string{"1", "3"} {
-		manifests := run(t, helm, "template", "barnabas", chart, "--set", "replicas="+replicas)
+		manifests := run(t, helm, "template", "barnabas", chart, "--set", "security.enabled=true,replicas="+replicas)
 		images := regexp.MustCompile(`(?m)^\s+image: "(.*)"$`).FindAllStringSubmatch(manifests, -1)
 		if len(images) == 0 {
 			t.Errorf("the manifests name no image:\n%s", manifests)

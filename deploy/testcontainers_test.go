@@ -79,7 +79,7 @@ func (p *podman) runDocumented(t *testing.T, archive string) {
 		}
 		command, _, _ = strings.Cut(command, "#")
 		args := strings.Fields(strings.NewReplacer("dist/barnabas-image-amd64.tar", archive,
-			"barnabas:TAG", defaultImage, "9092:9092", "127.0.0.1::9092").Replace(command))
+			"barnabas:TAG", defaultImage, "127.0.0.1:9092:9092", "127.0.0.1::9092").Replace(command))
 		if args[0] == "run" {
 			args = append([]string{"run", "-d"}, args[1:]...)
 		}

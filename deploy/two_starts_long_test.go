@@ -360,7 +360,8 @@ func (h *twoStarts) service(s setup) []string {
 // pod returns the arguments for the chart's first pod, with the files that its Secrets and its init container give. No hook runs.
 func (h *twoStarts) pod(s setup) []string {
 	const host, secret = "barnabas-0.barnabas-nodes.default.svc.cluster.local", "0123456789abcdefghijklmnopqrstuvwxyzABCDEFg"
-	helm := exec.Command(h.helm, "template", "barnabas", "helm/barnabas", "--namespace=default", "--show-only=templates/statefulset.yaml")
+	helm := exec.Command(h.helm, "template", "barnabas", "helm/barnabas", "--namespace=default", "--show-only=templates/statefulset.yaml",
+		"--set=security.enabled=false") // unless the setup has the value
 	for _, value := range s {
 		helm.Args = append(helm.Args, "--set="+value)
 	}

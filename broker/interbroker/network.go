@@ -54,6 +54,9 @@ type NetworkOptions struct {
 	// Authorize returns why a principal may not act for the cluster (ClusterAction), nil if it may. It is not called for
 	// nodes that know the secret. If it is nil, every principal may.
 	Authorize func(p auth.Principal, address netip.Addr) error
+	// AdmitOtherMachine returns why no node and no tool on another machine is served now, or nil. It is not called for nodes
+	// that know the secret. If it is nil, the machine does not matter.
+	AdmitOtherMachine func() error
 	// Tools serves the requests of tools. If it is nil, they are rejected.
 	Tools Tools
 	// AuthorizeTool returns why a principal may not use Tools, nil if it may. If it is nil, every principal may.
@@ -157,7 +160,8 @@ func openStream(conn net.Conn) error {
 	case protocol.None:
 		return nil
 	case protocol.ErrClusterAuthorizationFailed:
-		return fmt.Errorf("%w: the principal that this node logs in as is not in super.users there, and lacks the ClusterAction permission", code)
+		return fmt.Errorf("%w: the principal that this node logs in as is not in super.users there, and lacks the ClusterAction permission; "+
+			"or that node serves only its own machine until the nodes have barnabas.cluster.secret or a login", code)
 	default:
 		return code
 	}
@@ -365,4 +369,16 @@ func peerAddress(conn net.Conn) netip.Addr {
 		return a.AddrPort().Addr().Unmap().WithZone("")
 	}
 	return netip.Addr{}
+}
+
+// checkMachine returns an error if the peer is on another machine, and such peers are not served. A program of this machine
+// that connects to one of the machine's addresses has that address as its own.
+func (n *Network) checkMachine(s *stream) error {
+	if n.opts.AdmitOtherMachine == nil || s.address.IsLoopback() {
+		return nil
+	}
+	if own, ok := s.raw.LocalAddr().(*net.TCPAddr); ok && own.AddrPort().Addr().Unmap().WithZone("") == s.address {
+		return nil
+	}
+	return n.opts.AdmitOtherMachine()
 }

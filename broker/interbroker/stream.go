@@ -63,8 +63,8 @@ func (n *Network) registerStream(s *stream) error {
 }
 
 func (n *Network) authorize(s *stream) error {
-	if n.opts.Authorize == nil {
-		return nil
+	if err := n.checkMachine(s); err != nil || n.opts.Authorize == nil {
+		return err
 	}
 	return n.opts.Authorize(s.principal, s.address)
 }

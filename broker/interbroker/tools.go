@@ -56,7 +56,7 @@ func (n *Network) checkTool(s *stream) error {
 		return errToolByToken
 	}
 	certificateErr, passwordErr := s.certificate.Err(), s.password.Err()
-	if err := cmp.Or(certificateErr, passwordErr); err != nil || n.opts.AuthorizeTool == nil {
+	if err := cmp.Or(certificateErr, passwordErr, n.checkMachine(s)); err != nil || n.opts.AuthorizeTool == nil {
 		return err
 	}
 	return n.opts.AuthorizeTool(s.principal, s.address)

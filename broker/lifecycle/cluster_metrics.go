@@ -99,6 +99,8 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	}
 	w.Gauge("barnabas_cluster_info", "1, with the label cluster_id. Alerts and the dashboard join it to the other metrics of the node.")
 	w.Int(1, "cluster_id", image.ClusterID())
+	w.Gauge("barnabas_node_id", "The id of this node.")
+	w.Int(int64(m.node))
 	const controller = "kafka_controller_kafkacontroller_"
 	w.Gauge(controller+"activecontrollercount", "1 on the node that is the controller.")
 	w.Bool(m.isController(image))

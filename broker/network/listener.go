@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // ListenerOptions are what a listener is opened with. Name and Authenticator are required.
@@ -22,6 +23,8 @@ type ListenerOptions struct {
 	Host          string // empty: all interfaces
 	Port          int    // 0: any free one
 	Authenticator Authenticator
+	// BothLoopbacks binds 127.0.0.1 and ::1 instead of Host, because clients resolve localhost to either.
+	BothLoopbacks bool
 	// InterBroker exempts the listener from the broker-wide connection limits, unless it is the only listener.
 	InterBroker bool
 	// ProxyNetworks are the networks whose connections must begin with a header of the PROXY protocol.
@@ -33,14 +36,14 @@ type ListenerOptions struct {
 	Backlog            int // socket.listen.backlog.size; 0 uses the system's maximum
 }
 
-// Listener is one bound socket.
+// Listener is one bound port.
 type Listener struct {
 	server        *Server
 	name          string
 	auth          Authenticator
 	authenticates bool // the listener has TLS or SASL
 	interBroker   bool
-	net           net.Listener
+	sockets       []net.Listener // one, or one for each loopback address
 	options       ListenerOptions
 	endpoints     string // see Listener.Endpoints; if empty, the listener's own name is used
 	attached      bool   // a pseudo-listener for a Represented client: it has no socket, and connection limits do not apply
@@ -58,7 +61,7 @@ func (l *Listener) Name() string { return l.name }
 func (l *Listener) Endpoints() string { return cmp.Or(l.endpoints, l.name) }
 
 // Addr returns the address that the listener is bound to.
-func (l *Listener) Addr() *net.TCPAddr { return l.net.Addr().(*net.TCPAddr) }
+func (l *Listener) Addr() *net.TCPAddr { return l.sockets[0].Addr().(*net.TCPAddr) }
 
 // Open returns how many connections the listener has.
 func (l *Listener) Open() int { return l.server.connections.openCount(l.name) }
@@ -83,15 +86,38 @@ func (s *Server) Listen(ctx context.Context, o ListenerOptions) (*Listener, erro
 }
 
 func (l *Listener) bind(ctx context.Context, port int) error {
-	nl, err := env.Listen(ctx, l.server.options.Network, listenConfig(&l.options), net.JoinHostPort(l.options.Host, strconv.Itoa(port)))
+	l.sockets = nil
+	if !l.options.BothLoopbacks {
+		return l.addSocket(ctx, l.options.Host, port)
+	}
+	if err := l.addSocket(ctx, "127.0.0.1", port); err != nil {
+		return err
+	}
+	// A machine may have no IPv6, and then 127.0.0.1 is enough. But if another program has the port on ::1, some of our clients
+	// would talk to that program.
+	if err := l.addSocket(ctx, "::1", l.Addr().Port); errors.Is(err, platform.ErrAddressInUse) {
+		l.closeSockets()
+		return err
+	}
+	return nil
+}
+
+func (l *Listener) addSocket(ctx context.Context, host string, port int) error {
+	nl, err := env.Listen(ctx, l.server.options.Network, listenConfig(&l.options), net.JoinHostPort(host, strconv.Itoa(port)))
 	if err != nil {
 		return fmt.Errorf("listener %s: %w", l.name, err)
 	}
 	if tcp, ok := nl.(*net.TCPListener); ok && l.options.Backlog > 0 {
 		setBacklog(tcp, l.options.Backlog)
 	}
-	l.net = nl
+	l.sockets = append(l.sockets, nl)
 	return nil
+}
+
+func (l *Listener) closeSockets() {
+	for _, socket := range l.sockets {
+		socket.Close()
+	}
 }
 
 // RefuseDuring closes the listeners' sockets, calls wait, and binds the sockets again if wait succeeds. A client that connects during the
@@ -104,7 +130,7 @@ func (s *Server) RefuseDuring(ctx context.Context, wait func(context.Context) er
 	var closed []*Listener
 	for _, l := range s.listeners {
 		if l.options.Port != 0 {
-			l.net.Close()
+			l.closeSockets()
 			closed = append(closed, l)
 		}
 	}
@@ -121,10 +147,10 @@ func (s *Server) RefuseDuring(ctx context.Context, wait func(context.Context) er
 
 // accept serves connections until the listener is closed. If the process has no file descriptor left, accept pauses and
 // tries again.
-func (l *Listener) accept() {
+func (l *Listener) accept(socket net.Listener) {
 	defer l.server.wg.Done()
 	for {
-		nc, err := l.net.Accept()
+		nc, err := socket.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
 				return

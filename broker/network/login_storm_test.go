@@ -59,7 +59,7 @@ func servePipes(t *testing.T, h Handler, a Authenticator) (*Server, pipeListener
 	s.unauthenticated = newUnauthenticatedClients(1, 1<<20)
 	s.unauthenticated.limits.connections, s.unauthenticated.limits.connectionsPerIP = loginPlaces, loginPlaces/2
 	pipes := pipeListener{backlog: make(chan net.Conn, 10_000), closed: make(chan struct{})}
-	s.listeners = []*Listener{{server: s, name: "A", auth: a, authenticates: true, net: pipes}}
+	s.listeners = []*Listener{{server: s, name: "A", auth: a, authenticates: true, sockets: []net.Listener{pipes}}}
 	s.connections.addListener("A", false)
 	s.Serve()
 	t.Cleanup(s.Wait)

@@ -207,8 +207,10 @@ func (s *Server) Serve() {
 	s.wg.Add(1)
 	go s.sweepLoop(s.ctx)
 	for _, l := range s.listeners {
-		s.wg.Add(1)
-		go l.accept()
+		for _, socket := range l.sockets {
+			s.wg.Add(1)
+			go l.accept(socket)
+		}
 	}
 }
 
@@ -222,7 +224,7 @@ func (s *Server) CloseListeners() {
 	s.mu.Unlock()
 	s.connections.close()
 	for _, l := range s.listeners {
-		l.net.Close()
+		l.closeSockets()
 	}
 }
 

@@ -50,5 +50,10 @@ func needHelm(t *testing.T) {
 func renderYAML(t *testing.T, values string) (string, error) {
 	t.Helper()
 	needHelm(t)
-	return helmTemplate("barnabas", "barnabas", values, "--api-versions=apps/v1/StatefulSet")
+	return renderRelease("barnabas", values, "--api-versions=apps/v1/StatefulSet")
+}
+
+// renderRelease returns the manifests of a release, which has security.enabled=false unless the values say otherwise.
+func renderRelease(release, values string, flags ...string) (string, error) {
+	return helmTemplate(release, "barnabas", values, append([]string{"--values", "testdata/open.yaml"}, flags...)...)
 }

@@ -71,7 +71,7 @@ func TestHashChangesWithThePodTemplate(t *testing.T) {
 func TestReplicasAreFixedWhereNoHooksRun(t *testing.T) {
 	needHelm(t)
 	for flag, want := range map[string]string{"--no-hooks": "5", "--api-versions=apps/v1/StatefulSet": ""} {
-		manifests, err := helmTemplate("barnabas", "barnabas", "replicas: 5", flag)
+		manifests, err := renderRelease("barnabas", "replicas: 5", flag)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 
 // manifests are the files that are written, and the values they are rendered with.
 var manifests = map[string]string{
-	"../kubernetes/single-node.yaml": "standalone: true",
+	"../kubernetes/single-node.yaml": "{standalone: true, security: {enabled: true}}",
 }
 
 func main() {
@@ -31,7 +31,7 @@ func main() {
 // helmTemplate returns the manifests of a release of the chart in dir, for the namespace default. The values are YAML, and
 // the flags are passed to helm.
 func helmTemplate(release, dir, values string, flags ...string) (string, error) {
-	args := append([]string{"template", release, dir, "--namespace", "default", "--values", "-"}, flags...)
+	args := slices.Concat([]string{"template", release, dir, "--namespace", "default"}, flags, []string{"--values", "-"})
 	var stderr strings.Builder
 	cmd := exec.Command("helm", args...)
 	cmd.Stdin = strings.NewReader(values)

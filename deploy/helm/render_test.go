@@ -151,7 +151,7 @@ func TestObjectNamesKeepKubernetesBounds(t *testing.T) {
 	seen := map[string]string{}
 	for _, release := range []string{"barnabas", "orders", long, long + "-a", long + "-b",
 		"preview-environment-of-pull-request-1234-shop-barnabas"[:53], "1234-orders", "shop.orders", "shop-orders"} {
-		manifests, err := helmTemplate(release, "barnabas", "{replicas: 3, imagePullSecrets: [{name: registry}]}")
+		manifests, err := renderRelease(release, "{replicas: 3, imagePullSecrets: [{name: registry}]}")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -195,8 +195,9 @@ func TestBrokersTakeANamedClusterSecret(t *testing.T) {
 
 // The plain manifests are the chart's. `make manifests` writes them.
 func TestManifestsAreRendered(t *testing.T) {
+	needHelm(t)
 	for file, values := range manifests {
-		want, err := renderYAML(t, values)
+		want, err := helmTemplate("barnabas", "barnabas", values)
 		if err != nil {
 			t.Fatal(err)
 		}

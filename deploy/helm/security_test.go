@@ -29,9 +29,19 @@ func openPorts(objects map[string]any) (ports []string) {
 	return ports
 }
 
+func TestSecurityMustBeChosen(t *testing.T) {
+	needHelm(t)
+	for _, values := range []string{"", "replicas: 3", "security: null", "security: {enabled: null}"} {
+		_, err := helmTemplate("barnabas", "barnabas", values)
+		if err == nil || !strings.Contains(err.Error(), "security.enabled=true") || !strings.Contains(err.Error(), "security.enabled=false") {
+			t.Errorf("%q: got %v, want an error that names both values", values, err)
+		}
+	}
+}
+
 func TestMetricsAreClosedByDefault(t *testing.T) {
 	for _, values := range []string{"", "{metrics: null, console: null, http: null, files: null, secretConfig: " +
-		"null, security: null, external: null, racks: null, declared: null, service: null, serviceAccount: null}"} { // the latter as of an earlier chart
+		"null, external: null, racks: null, declared: null, service: null, serviceAccount: null}"} { // the latter as of an earlier chart
 		manifests, err := renderYAML(t, values)
 		if err != nil {
 			t.Fatal(err)

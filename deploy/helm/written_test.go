@@ -40,7 +40,7 @@ config: {a: 9007199254740991, b: "9223372036854775807", c: [20261228, 0.00001], 
 	if want := `barnabas:1.10 true 007 brokers 10737418240 ""`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	manifests, err := helmTemplate("1234", "barnabas", "")
+	manifests, err := renderRelease("1234", "")
 	if err != nil || strings.Contains(manifests, "instance: 1234") {
 		t.Errorf("the name of the release becomes a number, or: %v", err)
 	}

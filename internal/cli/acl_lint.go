@@ -1,19 +1,24 @@
 package cli
 
 import (
+	"bufio"
+	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func aclLintCommand() *command {
@@ -24,7 +29,8 @@ func aclLintCommand() *command {
 It reports ACLs that can never match, are made redundant by another ACL, are probably too broad, deny only part of an
 access, need a second ACL to work, or name topics that do not exist. The exit code is 4 if it finds any.
 With --admin it also reports ACLs that have decided no request since the broker started. Give the address of the
-broker's administration port (barnabas.admin.listener), and run the command on the broker's machine.`,
+broker's administration port (barnabas.admin.listener), and run the command on the broker's machine. The port only says
+which broker it is. The ACLs come from that broker, and need Describe and DescribeConfigs on the cluster.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&adminURL, "admin", 0, "HOST:PORT", "administration port of a broker; also report ACLs that it has not used")
 		},
@@ -41,13 +47,12 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 				found := authorizer.Snapshot().Lint(acl.LintOptions{TopicExists: func(name string) bool { return m.Topics.Has(name) }})
 				found = e.lintDeniedNames(ctx, a, authorizer.Snapshot(), found)
 				if adminURL != "" {
-					unused, err := unusedACLs(ctx, adminURL)
+					unused, err := a.unusedACLs(ctx, m, adminURL)
 					if err != nil {
-						return &session.Failure{What: "cannot query the administration port", Cause: err,
-							Advice: "Its address is in barnabas.admin.listener. Run this command on the broker's machine."}
+						return err
 					}
-					for i := range unused {
-						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &unused[i], Text: "has not decided any request since the broker started"})
+					for _, b := range unused {
+						found = append(found, acl.Finding{Kind: acl.Idle, Binding: b, Text: "has not decided any request since the broker started"})
 					}
 				}
 				if err := e.showFindings(found); err != nil {
@@ -125,32 +130,53 @@ func (e *env) showFindings(found []acl.Finding) error {
 	})
 }
 
-// unusedACLs asks a broker's administration port for the ACLs that the broker has not used since it started.
-func unusedACLs(ctx context.Context, address string) ([]acl.Binding, error) {
+// unusedACLs returns the ACLs that a broker has not used since it started. The administration port of that broker has no login,
+// so it shows no ACLs. It only identifies the broker, which is then asked with the login of this command.
+func (a *admin) unusedACLs(ctx context.Context, m kadm.Metadata, adminPort string) ([]*acl.Binding, error) {
+	cluster, node, err := identifyNode(ctx, adminPort)
+	if err != nil {
+		return nil, &session.Failure{What: "cannot query the administration port", Cause: err,
+			Advice: "Its address is in barnabas.admin.listener. Run this command on the broker's machine."}
+	}
+	i := slices.IndexFunc(m.Brokers, func(b kadm.BrokerDetail) bool { return formatNumber(b.NodeID) == node })
+	if cluster != m.Cluster || i < 0 {
+		return nil, &session.Failure{What: adminPort + " is not the administration port of a running broker of this cluster"}
+	}
+	broker, err := a.Cluster().At(net.JoinHostPort(m.Brokers[i].Host, formatNumber(m.Brokers[i].Port)))
+	if err != nil {
+		return nil, err
+	}
+	return adminapi.UnusedACLs.All(ctx, broker, adminapi.None{})
+}
+
+// identifyNode reads the ids of a cluster and of a node from the metrics at an administration port.
+func identifyNode(ctx context.Context, address string) (cluster, node string, err error) {
 	if !strings.Contains(address, "://") {
 		address = "http://" + address
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/")+"/acls/unused", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/")+"/metrics?partitions=false", nil)
 	if err != nil {
-		return nil, err
+		return "", "", err
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return nil, err
+		return "", "", err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("it responded with %s", resp.Status)
+		return "", "", fmt.Errorf("it responded with %s", resp.Status)
 	}
-	var list []aclRow
-	if err := json.NewDecoder(io.LimitReader(resp.Body, 64<<20)).Decode(&list); err != nil {
-		return nil, err
+	lines := bufio.NewScanner(io.LimitReader(resp.Body, 64<<20))
+	for lines.Scan() {
+		if rest, ok := strings.CutPrefix(lines.Text(), `barnabas_cluster_info{cluster_id="`); ok {
+			cluster, _, _ = strings.Cut(rest, `"`)
+		}
+		if id, ok := strings.CutPrefix(lines.Text(), "barnabas_node_id "); ok {
+			node = id
+		}
+		if cluster != "" && node != "" {
+			return cluster, node, nil
+		}
 	}
-	var out []acl.Binding
-	for _, r := range list {
-		out = append(out, acl.Binding{ResourceType: acl.ParseResourceType(r.ResourceType), ResourceName: r.ResourceName,
-			PatternType: acl.ParsePatternType(r.PatternType), Principal: r.Principal, Host: r.Host,
-			Operation: acl.ParseOperation(r.Operation), Permission: acl.ParsePermission(r.Permission)})
-	}
-	return out, nil
+	return "", "", cmp.Or(lines.Err(), errors.New("its metrics name no node: the broker is starting, or has an earlier version"))
 }

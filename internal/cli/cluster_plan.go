@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/hex"
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
@@ -22,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/client/probe"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
@@ -41,15 +44,17 @@ const plannedValidity = 2 * 365 * 24 * time.Hour
 
 func clusterPlanCommand() *command {
 	var hosts, racks, givenLogDirs, zooKeeper, zooKeeperCA, zooKeeperLogin string
-	var secure bool
+	secure, isChosen := true, false
 	out := defaultPlanDir
 	return &command{
 		name: "plan", summary: "Write the configuration of every machine of a new cluster, and show the commands that start it",
 		detail: `
-The command only writes files; it contacts no broker. Clients connect to PORT (default: 9092), controllers to PORT+1,
-and with --secure brokers connect to each other at PORT+2. Each node has the web console at port 9645, which
-asks for a login only with --secure.
-Keep the output directory: it holds the cluster's secrets and, with --secure, a certificate authority and the
+A new cluster has TLS, passwords and ACLs, unless you give --secure=false. An existing plan keeps its mode. With
+--zookeeper, or if a broker without a login runs on one of the hosts, you must give --secure or --secure=false. The
+command looks for such a broker only if it has neither flag; apart from that, it only writes files.
+Clients connect to PORT (default: 9092), controllers to PORT+1, and secure brokers to each other at PORT+2. Each
+node has the web console at port 9645, which asks for a login if the cluster is secure.
+Keep the output directory: it holds the cluster's secrets and, if it is secure, a certificate authority and the
 administrator's password. If you run the command again with more hosts, it adds their files and leaves the existing
 ones unchanged. To correct a plan, delete its directory first.
 Several hosts in 127.0.0.x, such as 127.0.0.1,127.0.0.2, run on this machine for a trial. They keep their data in
@@ -59,7 +64,8 @@ certificates, so it must trust certs/ca.pem of the output directory.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses at which clients and other nodes reach the machines")
 			f.String(&racks, "racks", 0, "RACK,...", "the rack or zone of each host")
-			f.Bool(&secure, "secure", 0, "enable TLS, password authentication and ACLs")
+			f.Bool(&secure, "secure", 0, "TLS, passwords and ACLs (default for a new plan); --secure=false lets every client do everything")
+			f.NoteGiven(&isChosen)
 			f.String(&givenLogDirs, "log-dirs", 0, "DIR,...", "data directories on each machine (default: "+defaultLogDirs+")")
 			f.NotEmpty()
 			f.String(&zooKeeper, "zookeeper", 0, "HOST:PORT,.../PATH", "keep the metadata in this ZooKeeper ensemble, below PATH")
@@ -90,9 +96,14 @@ certificates, so it must trust certs/ca.pem of the output directory.`,
 			}
 			_, err = os.Stat(dir)
 			if errors.Is(err, fs.ErrNotExist) {
+				if !isChosen {
+					if err := e.checkSecureFits(nodes, zooKeeper); err != nil {
+						return err
+					}
+				}
 				err = w.planNewCluster(nodes)
 			} else if err == nil {
-				err = w.addNodes(nodes, givenLogDirs)
+				err = w.addNodes(nodes, givenLogDirs, isChosen)
 			}
 			if err != nil {
 				var failure *session.Failure
@@ -104,6 +115,33 @@ certificates, so it must trust certs/ca.pem of the output directory.`,
 			return w.printSummary(e)
 		},
 	}
+}
+
+// openNodeTimeout limits the search for a running node. A machine that has none yet may drop the connection's packets.
+const openNodeTimeout = 3 * time.Second
+
+// checkSecureFits returns an error if the user has to say whether a new plan is secure. A secure plan needs TLS from ZooKeeper, which
+// an ensemble may lack. And its files would shut out the present clients of a node that runs without a login.
+func (e *env) checkSecureFits(nodes []plannedNode, zooKeeper string) error {
+	if zooKeeper != "" {
+		return cmdline.Usagef("--zookeeper needs --secure, with which the ensemble must have TLS, or --secure=false, which lets every client do everything")
+	}
+	ctx, cancel := context.WithTimeout(e.Ctx, openNodeTimeout)
+	defer cancel()
+	isOpen := make([]bool, len(nodes))
+	var asking sync.WaitGroup
+	for i := range nodes {
+		asking.Go(func() {
+			r, err := probe.Ask(ctx, e.Network, nodes[i].address())
+			isOpen[i] = err == nil && r.Kafka && !r.SASL && !r.ClientCertIsRequired
+		})
+	}
+	asking.Wait()
+	if i := slices.Index(isOpen, true); i >= 0 {
+		return &session.Failure{What: "a broker without a login runs at " + nodes[i].address(),
+			Advice: "Give --secure=false to keep its clients working, or --secure, after which each client needs TLS and a password."}
+	}
+	return e.Ctx.Err()
 }
 
 // planWriter writes the directory of a plan.
@@ -224,8 +262,9 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 	return os.WriteFile(filepath.Join(dir, nodeFile), []byte(w.properties(n)), 0o600)
 }
 
-// addNodes adds nodes to a cluster that was planned before. givenLogDirs is empty without --log-dirs.
-func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
+// addNodes adds nodes to a cluster that was planned before. givenLogDirs is empty without --log-dirs, and isChosen is true
+// if the command line has --secure, with either value.
+func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string, isChosen bool) error {
 	common, err := os.ReadFile(filepath.Join(w.dir, commonFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return &session.Failure{What: w.shown + " already exists and does not contain a plan", Advice: "Use --out to name a new directory."}
@@ -234,8 +273,9 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
 	}
 	w.common, w.grown = string(common), true
 	planned := strings.Contains(w.common, "\nbarnabas.scram.users=")
-	if w.secure && !planned {
-		return &session.Failure{What: "the cluster in " + w.shown + " was planned without --secure", Advice: "--out names another directory, for a new cluster."}
+	if isChosen && w.secure != planned {
+		return &session.Failure{What: fmt.Sprintf("the cluster in %s was planned with --secure=%t", w.shown, planned),
+			Advice: "Leave the flag out to keep that mode. --out names another directory, for a new cluster."}
 	}
 	w.secure = planned
 	if err := w.loadEnsemble(); err != nil {

@@ -46,7 +46,7 @@ func TestPlannedFilesAreThoseOfThePage(t *testing.T) {
 		t.Fatalf("%d files are in docs/guides/cluster.md, not 2", len(parts)-1)
 	}
 	secrets := regexp.MustCompile(`(cluster\.secret=)\w+|((?:salt|saltedpassword)=")[^"]+`)
-	for i, args := range [][]string{nil, {"--secure"}} {
+	for i, args := range [][]string{{"--secure"}, {"--secure=false"}} {
 		dir := filepath.Join(t.TempDir(), "cluster")
 		plan(t, 0, append(args, "--hosts", "kafka-1,kafka-2,kafka-3", "--out", dir)...)
 		file, err := os.ReadFile(filepath.Join(dir, "kafka-1", "server.properties"))
@@ -70,7 +70,7 @@ func TestPlannedFilesAreThoseOfThePage(t *testing.T) {
 // Files of each size of cluster are valid configurations, and secrets are for their owner alone.
 func TestPlanWritesValidConfigurations(t *testing.T) {
 	for _, hosts := range []string{"a", "a,b", "a:9192,b:9292,c", "10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4,fd00::5", "a,b,c,d,e,f"} {
-		for _, args := range [][]string{{}, {"--secure"}} {
+		for _, args := range [][]string{{"--secure=false"}, {"--secure"}} {
 			dir := filepath.Join(t.TempDir(), "cluster")
 			out := plan(t, 0, append(args, "--hosts", hosts, "--racks", hosts, "--out", dir)...)
 			if warned := strings.Contains(out, "while one of two nodes is down"); warned != (hosts == "a,b") {
@@ -97,7 +97,7 @@ func TestPlanWritesValidConfigurations(t *testing.T) {
 						t.Errorf("%s: %s", file, n)
 					}
 				}
-				if weak := c.Weaknesses(); len(args) > 0 && len(weak) > 0 {
+				if weak := c.Weaknesses(); args[0] == "--secure" && len(weak) > 0 {
 					t.Errorf("%s: %v", file, weak)
 				}
 			}
@@ -158,6 +158,21 @@ func TestPlanGrowsWithoutChangingFiles(t *testing.T) {
 	}
 }
 
+func TestPlanKeepsItsMode(t *testing.T) {
+	for given, other := range map[string]string{"--secure=true": "--secure=false", "--secure=false": "--secure"} {
+		dir := filepath.Join(t.TempDir(), "cluster")
+		plan(t, 0, given, "--hosts", "a,b,c", "--out", dir)
+		if out := plan(t, 1, other, "--hosts", "d", "--out", dir); !strings.Contains(out, "was planned with "+given) {
+			t.Errorf("%s after %s: %s", other, given, out)
+		}
+		plan(t, 0, "--hosts", "d", "--out", dir)
+		file := contents(t, dir)[filepath.Join(dir, "d", "server.properties")]
+		if strings.Contains(file, "security.profile=strict") != (given == "--secure=true") {
+			t.Errorf("after %s, a further node has\n%s", given, file)
+		}
+	}
+}
+
 // A running broker takes up a new certificate only if it has the same names.
 func TestRenewedCertificateHasTheNamesOfThePlan(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cluster")
@@ -193,6 +208,7 @@ func TestPlanRejections(t *testing.T) {
 		{2, "--hosts a:65534", "new", "the port must be from"},
 		{2, "--hosts a,b --racks x", "new", "1 rack for 2 hosts"},
 		{2, "--hosts a --log-dirs data", "new", "absolute"},
+		{2, "--hosts a --zookeeper zk:2181/kafka", "new", "--zookeeper needs --secure"},
 		{1, "--hosts a", "", "does not contain a plan"},
 	} {
 		if out := plan(t, tt.code, append(strings.Fields(tt.args), "--out", filepath.Join(dir, tt.out))...); !strings.Contains(out, tt.want) {
@@ -237,7 +253,7 @@ func TestPlanSaysThatTheConsoleHasNoLogin(t *testing.T) {
 
 func TestPlanWarnsOfANodeWithoutARack(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cluster")
-	if out := plan(t, 0, "--out", dir, "--hosts", "a,b,c", "--racks", "x,y,z"); strings.Contains(out, "warning") {
+	if out := plan(t, 0, "--secure=false", "--out", dir, "--hosts", "a,b,c", "--racks", "x,y,z"); strings.Contains(out, "warning") {
 		t.Error(out)
 	}
 	if out := plan(t, 0, "--out", dir, "--hosts", "d"); !strings.Contains(out, "warning: some nodes have a rack, but not d:9092,") {
@@ -246,14 +262,14 @@ func TestPlanWarnsOfANodeWithoutARack(t *testing.T) {
 }
 
 func TestPlanCompressesBetweenRacksUnlessItIsStrict(t *testing.T) {
-	for args, want := range map[string]bool{"": false, "--racks x,y,z": true, "--racks x,y,z --secure": false} {
+	for args, want := range map[string]bool{"--secure=false": false, "--racks x,y,z --secure=false": true, "--racks x,y,z --secure": false} {
 		dir := filepath.Join(t.TempDir(), "cluster")
 		plan(t, 0, append(strings.Fields(args), "--out", dir, "--hosts", "a,b,c")...)
 		text, err := os.ReadFile(filepath.Join(dir, "a", "server.properties"))
 		if err != nil || strings.Contains(string(text), "\nbarnabas.replica.stream.compression.enable=true\n") != want {
 			t.Errorf("%q: %v\n%s", args, err, text)
 		}
-		if strings.Contains(string(text), "RackAwareReplicaSelector\n") != (args != "") {
+		if strings.Contains(string(text), "RackAwareReplicaSelector\n") != strings.Contains(args, "--racks") {
 			t.Errorf("%q: the selector does not follow the racks:\n%s", args, text)
 		}
 	}
@@ -261,7 +277,7 @@ func TestPlanCompressesBetweenRacksUnlessItIsStrict(t *testing.T) {
 
 func TestPlanRejectsACorrection(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cluster")
-	plan(t, 0, "--out", dir, "--hosts", "a,b,typo", "--racks", "x,y,z")
+	plan(t, 0, "--secure=false", "--out", dir, "--hosts", "a,b,typo", "--racks", "x,y,z")
 	before := contents(t, dir)
 	for args, want := range map[string]string{
 		"--hosts a,b,c":                     "it has typo, which --hosts leaves out",
@@ -292,7 +308,7 @@ func TestPlanForLoopbackAddressesRunsInItsDirectory(t *testing.T) {
 			t.Errorf("the file of %s is\n%s", hosts, file)
 		}
 	}
-	if out := plan(t, 0, "--hosts", "127.0.0.1", "--out", dir+"-alone"); !strings.Contains(out, "systemctl") {
+	if out := plan(t, 0, "--secure", "--hosts", "127.0.0.1", "--out", dir+"-alone"); !strings.Contains(out, "systemctl") {
 		t.Errorf("a single node is not planned as a service:\n%s", out)
 	}
 }

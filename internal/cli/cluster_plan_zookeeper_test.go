@@ -14,7 +14,7 @@ func TestPlanForZooKeeperAlsoHoldsForLaterNodes(t *testing.T) {
 	if err := os.WriteFile(file, []byte("content"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, flags := range [][]string{nil, {"--secure"}, {"--secure", "--zookeeper-ca", file, "--zookeeper-login", file}} {
+	for _, flags := range [][]string{{"--secure=false"}, {"--secure"}, {"--secure", "--zookeeper-ca", file, "--zookeeper-login", file}} {
 		dir := filepath.Join(t.TempDir(), "cluster")
 		plan(t, 2, append(flags, "--hosts", "a", "--zookeeper", "zk:2181", "--out", dir)...)
 		plan(t, 0, append(flags, "--hosts", "a,b,c", "--zookeeper", "zk:2181/kafka", "--out", dir)...)

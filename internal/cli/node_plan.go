@@ -162,9 +162,9 @@ func (p *nodePlan) properties(n *plannedNode) string {
 	}
 	line("node.id=%d", n.ID)
 	hasControllers := p.ensemble.connect == ""
-	protocols, authorizer := "SASL_SSL:SASL_SSL,BROKERS:SSL", "kafka.security.authorizer.AclAuthorizer"
+	protocols := "SASL_SSL:SASL_SSL,BROKERS:SSL"
 	if hasControllers {
-		protocols, authorizer = "SASL_SSL:SASL_SSL,CONTROLLER:SSL,BROKERS:SSL", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+		protocols = "SASL_SSL:SASL_SSL,CONTROLLER:SSL,BROKERS:SSL"
 		line("process.roles=%s", roles)
 	}
 	line("listeners=%s", strings.Join(listeners, ","))
@@ -204,15 +204,17 @@ func (p *nodePlan) properties(n *plannedNode) string {
 	}
 	line("barnabas.console.listener=%s", listener(p.consoleScheme(), bind, consolePort))
 	if p.secure {
-		b.WriteString(`
-# The broker does not start with a setting that is not safe.
-security.profile=strict
-authorizer.class.name=` + authorizer + `
-super.users=User:` + adminName + `;User:` + nodeName + `
+		line("\n# The broker does not start with a setting that is not safe.")
+		for _, s := range config.SecureSettings() {
+			if s.Name == config.AuthorizerKey && !hasControllers {
+				s.Value = "kafka.security.authorizer.AclAuthorizer" // Apache Kafka's name of the authorizer on ZooKeeper
+			}
+			line("%s=%s", s.Name, s.Value)
+		}
+		b.WriteString(`super.users=User:` + adminName + `;User:` + nodeName + `
 barnabas.node.principals=User:` + nodeName + `
 
 # Clients log in with a password, brokers with their certificates.
-sasl.enabled.mechanisms=SCRAM-SHA-512
 listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
 listener.name.brokers.ssl.client.auth=required
 ssl.principal.mapping.rules=RULE:^CN=([^,]*).*$/$1/

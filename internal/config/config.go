@@ -123,6 +123,9 @@ func (c *Config) defaultOf(name string) (string, bool) {
 	if name == "log.dir" {
 		return c.defaultLogDir, true
 	}
+	if name == "listeners" && c.IsLocalByDefault() {
+		return localListeners, true
+	}
 	if name == RemoteSystemKey {
 		return strconv.FormatBool(c.static[RemoteURLKey].Value != ""), true
 	}

@@ -165,6 +165,8 @@ func (l *loader) setContainerListeners() {
 		l.set(Setting{Name: "listeners", Value: strings.Join(bound, ","), File: FromEnvironment})
 	case l.c.IsSet("advertised.host.name") || l.c.IsSet("advertised.port"):
 	// These keys count only without advertised.listeners.
+	case l.c.IsLocalByDefault():
+		// The variables are read outside our image, and none of them asks for an open port.
 	case l.c.static["zookeeper.connect"].Value == "":
 		// Apache's image advertises localhost, where the container's port is published.
 		l.set(Setting{Name: "advertised.listeners", Value: "PLAINTEXT://localhost:9092", File: FromEnvironment})

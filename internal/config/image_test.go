@@ -141,7 +141,7 @@ var secretFiles = containerFiles{"/etc/kafka/secrets/key.jks": "", "/etc/kafka/s
 
 // composeShapes are the shapes that public compose files have.
 var composeShapes = []composeShape{
-	{name: "no variables", want: "advertised.listeners=PLAINTEXT://localhost:9092"},
+	{name: "no variables", environ: "BARNABAS_CONTAINER=true", want: "advertised.listeners=PLAINTEXT://localhost:9092", warning: "is in no volume"},
 	{name: "Confluent, only advertised listeners", environ: confluentZooKeeper + `_ADVERTISED_LISTENERS=IN://kafka:29092,OUT://localhost:9092
 		_LISTENER_SECURITY_PROTOCOL_MAP=IN:PLAINTEXT,OUT:PLAINTEXT
 		_INTER_BROKER_LISTENER_NAME=IN

@@ -37,7 +37,7 @@ func TestNoFileAtAllIsAWorkingSingleNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := c.Broker()
-	if len(b.Listeners) != 1 || b.Listeners[0].Name != "PLAINTEXT" || b.Listeners[0].Port != 9092 || b.Listeners[0].Host != "" {
+	if len(b.Listeners) != 1 || b.Listeners[0].Name != "PLAINTEXT" || b.Listeners[0].Port != 9092 || b.Listeners[0].Host != "localhost" {
 		t.Errorf("listeners %+v", b.Listeners)
 	}
 	if !b.Listeners[0].Advertised || !b.Listeners[0].InterBroker {

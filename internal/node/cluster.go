@@ -43,6 +43,7 @@ type quorumLinks struct {
 	security *security.Manager
 	store    *deferredStore
 	access   *controllerAccess
+	door     *controllerDoor
 }
 
 // close closes the network, and stops the authentication and authorization of the controller listener.
@@ -108,6 +109,8 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	var authenticator interbroker.Authenticator
 	if secret == nil {
 		out.store, out.access = &deferredStore{}, newControllerAccess(authorizer)
+		out.door = &controllerDoor{hasNoLogin: !c.RequiresLogin(listener), current: n.currentConfig, store: out.store}
+		out.door.expectsOthers.Store(!out.onlyVoter)
 		out.security = security.New(security.Options{NodeID: nodeID(n.opts.Env.FS, b), Config: c, Store: out.store, Logger: n.logger,
 			APIVersionsMax: interbroker.MaxAPIVersionsVersion})
 		l, err := out.security.Listen(ctx, listener)
@@ -129,7 +132,9 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	}
 	out.facts = func() facts.Listener {
 		if l, ok := authenticator.(*security.Listener); ok {
-			return l.Facts("controller", socket.Addr().String())
+			f := l.Facts("controller", socket.Addr().String())
+			f.RejectsOtherMachines = out.door.admit() != nil
+			return f
 		}
 		return facts.Listener{Name: listener.Name, Kind: "controller", Address: socket.Addr().String(), Encryption: "TLS 1.3", Logins: []string{"cluster secret"}}
 	}
@@ -137,6 +142,7 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	options := interbroker.NetworkOptions{Name: listener.Name, Dialer: dialer, Secret: secret, Authenticator: authenticator, Tools: out.tools, Logger: n.logger}
 	if out.access != nil {
 		options.Authorize, options.AuthorizeTool = out.access.authorize, out.access.authorizeTool
+		options.AdmitOtherMachine = out.door.admit
 	}
 	out.network = interbroker.NewNetwork(socket, options)
 	n.enter(PhaseListening)
@@ -271,6 +277,9 @@ func (c *quorumLinks) configure(o *raftstore.Options) {
 	o.Address = c.address
 	o.Voters = c.voters
 	o.Votes = c.votes
+	if c.door != nil {
+		o.OnMembers = func(isAlone bool) { c.door.hasOtherMembers.Store(!isAlone) }
+	}
 	o.Resolve = func(ctx context.Context, address string) []string {
 		return interbroker.Resolve(ctx, c.sockets, address)
 	}

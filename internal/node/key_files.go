@@ -43,6 +43,11 @@ func keyFileWeaknesses(c *config.Config, operatorKeys keys.Ring) (found []config
 	return found
 }
 
+// KeyFileWeaknesses returns the weaknesses of the key files that the start has read.
+func (d *Decisions) KeyFileWeaknesses(c *config.Config) []config.Weakness {
+	return keyFileWeaknesses(c, d.operatorKeys.Known())
+}
+
 // isOpenToOthers reports whether the mode of a file lets all users read or write it. Its group may, because Kubernetes gives a
 // pod its secrets that way. Windows has no such modes.
 func isOpenToOthers(path string) bool {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/lifecycle"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
@@ -27,9 +26,6 @@ func (s brokerMonitorSource) Absence() string { return s.broker.Absence() }
 // ReplicasBehind implements health.Monitored.
 func (s brokerMonitorSource) ReplicasBehind() int { return s.broker.ReplicasBehind() }
 
-// UnusedACLs implements health.Monitored.
-func (s brokerMonitorSource) UnusedACLs() []*acl.Binding { return s.broker.UnusedACLs() }
-
 // controllerMonitorSource implements health.Monitored, the source of the administration port's data, for a node that is only a
 // controller.
 type controllerMonitorSource struct {
@@ -45,9 +41,6 @@ func (c controllerMonitorSource) Absence() string { return "" }
 
 // ReplicasBehind implements health.Monitored.
 func (c controllerMonitorSource) ReplicasBehind() int { return 0 }
-
-// UnusedACLs implements health.Monitored.
-func (c controllerMonitorSource) UnusedACLs() []*acl.Binding { return nil }
 
 // Problems implements health.Monitored.
 func (c controllerMonitorSource) Problems() []string { return c.watch.Problems() }

@@ -40,6 +40,7 @@ func (n *Node) newWatch() *health.Watch {
 		DirectoryOutages: parts.Security.DirectoryOutages,
 		IssuerOutages:    n.issuerOutages,
 		ClosedListeners:  parts.Security.ClosedListeners,
+		OpenController:   n.openControllerListenerName,
 		OfflineReplicas:  n.countOfflineReplicas,
 		SoleCopies:       n.listSoleCopies,
 		Config:           n.broker.Config,

@@ -99,6 +99,9 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 		return err
 	}
 	needsOthers := options.JoinOnly || len(options.InitialVoters) > 1
+	if needsOthers && n.cluster != nil && n.cluster.door != nil {
+		n.cluster.door.expectsOthers.Store(true)
+	}
 	isAlone := !needsOthers && (n.cluster == nil || n.cluster.onlyVoter)
 	if isAlone && !raftstore.Exists(fsys, dir) && !hasLeftZooKeeper(fsys, c) {
 		if _, err := initial(); err != nil {

@@ -33,6 +33,9 @@ func unauthenticatedLines(listeners []facts.Listener) (lines []string) {
 		case ip.IsLoopback():
 			reach = "only this machine can connect"
 		}
+		if l.RejectsOtherMachines && !bound.Addr().IsLoopback() {
+			reach = "other machines are rejected, because clients must log in; barnabas.cluster.secret lets further nodes in"
+		}
 		lines = append(lines, fmt.Sprintf("no authentication on %s (%s): %s", place, name, reach))
 	}
 	return lines

@@ -7,6 +7,13 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 )
 
+func TestUnauthenticatedLinesSayThatOtherMachinesAreRejected(t *testing.T) {
+	l := facts.Listener{Name: "CONTROLLER", Address: "[::]:9093", AllowsAnonymous: true, RejectsOtherMachines: true}
+	if got := strings.Join(unauthenticatedLines([]facts.Listener{l}), "\n"); !strings.Contains(got, "other machines are rejected") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestUnauthenticatedLinesSayWhichMachinesCanConnect(t *testing.T) {
 	for _, tt := range []struct{ address, want string }{
 		{"[::]:9092", "no authentication on port 9092 of all network interfaces (listener A): other machines can connect"},

@@ -432,5 +432,8 @@ func (s *Store) servers() []raft.Server { return s.raft.GetConfiguration().Confi
 func (s *Store) noteConfiguration() error {
 	servers := s.servers()
 	s.alone.Store(len(servers) == 1 && servers[0].ID == s.serverID())
+	if s.opts.OnMembers != nil {
+		s.opts.OnMembers(s.isAlone())
+	}
 	return s.setTrailingLogs(s.trailingLogs())
 }

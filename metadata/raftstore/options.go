@@ -66,6 +66,8 @@ type Options struct {
 
 	// Network connects this node with others. nil means that there are none.
 	Network Network
+	// OnMembers is told whether this node is the only member of Raft: before Open returns, and after each change. It may be nil.
+	OnMembers func(isAlone bool)
 	// Address is the host and port at which other nodes reach this one through Network. It is empty for a node that does
 	// not vote and accepts no connections; parked_conns.go says how others reach it.
 	Address string

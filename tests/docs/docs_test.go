@@ -110,7 +110,10 @@ func TestClusterPagesRunAsWritten(t *testing.T) {
 	runOnMachines(t, w)
 }
 
-func TestSecureClusterRunsAsWritten(t *testing.T) { runOnMachines(t, parse(t, "cluster.md", "secure")) }
+func TestSecureClusterRunsAsWritten(t *testing.T) {
+	w := parse(t, "cluster.md", "secure")
+	runOnMachines(t, walk.Join(w, walk.Step("barnabas consume greetings --from-beginning --exit", "hello")))
+}
 
 // The transcripts of the page on the command line: what stands behind a dollar sign is run, and prints the lines
 // that follow, in any order. The broker of one of them asks for a password, and is not here.

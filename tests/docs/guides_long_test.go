@@ -18,7 +18,7 @@ func init() { walkTimeout = 15 * time.Minute }
 func runOnThreeMachines(t *testing.T, steps ...walk.Walk) {
 	t.Helper()
 	t.Parallel()
-	w := walk.Join(walk.Step(`barnabas cluster plan --hosts kafka-1,kafka-2,kafka-3
+	w := walk.Join(walk.Step(`barnabas cluster plan --hosts kafka-1,kafka-2,kafka-3 --secure=false
 barnabas topic create orders --assignment 1:2 -c min.insync.replicas=1
 barnabas produce orders one two three`), walk.Join(steps...))
 	// A machine of runOnMachines has the log directories data/old, with the metadata, and data/new.

@@ -43,11 +43,12 @@ zookeeper:
 # Domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
+# Required. Choose it at the installation: a running cluster cannot change it.
 # true: TLS, logins with SCRAM-SHA-512, ACLs, security.profile=strict, an audit log, and a listener for brokers alone. A job
-# generates the passwords, and a certificate authority unless tls names a source. Choose it at the installation: a running
-# cluster cannot change it.
+# generates the passwords, and a certificate authority unless tls names a source.
+# false: every pod that reaches the brokers may do everything, unless config has security settings of your own.
 security:
-  enabled: false
+  enabled:
 
 listener:
   port: 9092

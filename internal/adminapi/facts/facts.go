@@ -82,6 +82,8 @@ type Listener struct {
 	AllowsAnonymous bool             `json:"allowsAnonymous,omitempty"` // it serves a client that has no credentials and no certificate
 	RevocationLists []RevocationList `json:"revocationLists,omitempty"` // the valid ones that its files have now
 
+	// RejectsOtherMachines is true if other machines are not served, even if they reach Address.
+	RejectsOtherMachines bool `json:"rejectsOtherMachines,omitempty"`
 	// WithoutDirectoryGroups describes the logins on which a Deny for a directory's group has no effect, if the broker has a directory.
 	WithoutDirectoryGroups []string `json:"withoutDirectoryGroups,omitempty"`
 	// IsTied is barnabas.ldap.lookup.enable, with which POSIX primary groups count.

@@ -52,6 +52,7 @@ const (
 	KindMemory          Kind = "memory"
 	KindOpenZnodes      Kind = "znodes"
 	KindMembers         Kind = "members"
+	KindOpenController  Kind = "open-controller"
 	KindPlacement       Kind = "placement"
 	KindFewReplicas     Kind = "few-replicas"
 	KindSoleCopy        Kind = "sole-copy"
@@ -249,6 +250,9 @@ var table = []Row{
 		Guide:   "guides/run-on-zookeeper.md#protect-the-znodes-of-an-existing-cluster"},
 	{Kind: KindMembers, Severity: Notice, // the repair of a file needs rolling restarts too
 		Meaning: "A member of `barnabas.acl.principal.groups` can match no client, so a Deny for its group misses it."},
+	{Kind: KindOpenController, Severity: Notice, // the repair needs restarts, which wait for a healthy cluster
+		Meaning: "Clients must log in, but other machines reach a controller listener without a login.",
+		Guide:   "guides/security.md#nodes-of-a-cluster"},
 	{Kind: KindPlacement, Severity: Notice, LogAfter: restartTime,
 		Meaning: "The loss of one rack or machine would stop writes."},
 	{Kind: KindFewReplicas, Severity: Notice, NeedsAllBrokers: true, LogAfter: restartTime,

@@ -53,9 +53,9 @@ func Examine(ctx context.Context, o Options) *Report {
 		return &x.Report
 	}
 	x.reportStartDecisions(ctx)
-	for _, w := range x.c.Weaknesses() {
+	for _, w := range slices.Concat(x.c.Weaknesses(), x.start.KeyFileWeaknesses(x.c)) {
 		if !w.Local {
-			x.add("security", Warning, "Change "+w.Key+"; security.profile=strict rejects it at startup.", "%s: %s", w.Key, w.Text)
+			x.add("security", Warning, w.Fix()+" security.profile=strict rejects it at startup.", "%s: %s", w.Key, w.Text)
 		}
 	}
 	if o.Offline {
@@ -67,6 +67,9 @@ func Examine(ctx context.Context, o Options) *Report {
 		if !l.Controller {
 			x.checkListener(ctx, l)
 		}
+	}
+	if x.c.IsLocalByDefault() {
+		x.add("listener", OK, "", "this node serves only this machine. %s", config.OpenPortAdvice)
 	}
 	x.checkControllers(ctx)
 	x.checkZooKeeper(ctx)
@@ -125,7 +128,9 @@ func (x *examination) reportStartDecisions(ctx context.Context) {
 	for _, r := range x.start.Rejections {
 		x.add(r.Area, Problem, "", "%v", r.Err)
 	}
-	x.checkKeyFiles()
+	if x.c.Broker().Encryption.KeyFile != "" || x.c.IsSet("barnabas.encryption.key.command") {
+		x.add("encryption", Skipped, "", "only `barnabas key status` can show whether this node has the key that the cluster uses")
+	}
 	switch {
 	case x.start.Store == metadata.StoreApache:
 		x.add("controllers", OK, "", "the controllers are Apache Kafka's: this broker joins their cluster, and converts nothing")
@@ -135,20 +140,6 @@ func (x *examination) reportStartDecisions(ctx context.Context) {
 	default:
 		x.add("controllers", Warning, "Start the controllers, or correct their addresses and this node's credentials.",
 			"a start would wait: %s", strings.ReplaceAll(x.start.Undecided.Error(), "\n", "; "))
-	}
-}
-
-// checkKeyFiles warns if every user can read a key. The group may, because Kubernetes gives a pod its secrets that way.
-func (x *examination) checkKeyFiles() {
-	b := x.c.Broker()
-	for _, file := range []string{b.Encryption.KeyFile, b.Audit.KeyFile, b.RemoteCredentialsFile} {
-		if info, err := x.s.Stat(file); file != "" && err == nil && info.Mode().Perm()&0o004 != 0 {
-			x.add("configuration", Warning, suggest.Command("chmod 600 %s", file).OrComment(),
-				"%s holds a key and others may read it: mode %v", file, info.Mode().Perm())
-		}
-	}
-	if b.Encryption.KeyFile != "" || x.c.IsSet("barnabas.encryption.key.command") {
-		x.add("encryption", Skipped, "", "only `barnabas key status` can show whether this node has the key that the cluster uses")
 	}
 }
 

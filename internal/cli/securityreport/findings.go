@@ -1,7 +1,6 @@
 package securityreport
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,26 +27,11 @@ func (r *Report) checkFreshness(c *cluster) {
 	}
 }
 
-// safeValues has a value for the keys of weaknesses that one value fixes.
-var safeValues = map[string]string{
-	"authorizer.class.name":          "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-	"allow.everyone.if.no.acl.found": "false",
-	"barnabas.acl.dry.run":           "false",
-	"ssl.client.auth":                "required",
-	"ssl.enabled.protocols":          "TLSv1.2,TLSv1.3",
-}
-
 // checkSettings reports what security.profile=strict would reject, and authorizers that differ.
 func (r *Report) checkSettings(c *cluster) {
 	r.addForBrokers(c, func(b *facts.Broker) (found []Finding) {
 		for _, w := range b.Weaknesses {
-			f := Finding{Kind: "setting", Text: w.Text, Advice: "Change " + w.Key}
-			if value, ok := safeValues[w.Key]; ok {
-				f.Advice = "Set " + w.Key + "=" + value
-			}
-			f.Advice += " in the broker's configuration, and restart it."
-			f.Advice = cmp.Or(w.Advice, f.Advice)
-			found = append(found, f)
+			found = append(found, Finding{Kind: "setting", Text: w.Text, Advice: w.Fix()})
 		}
 		return found
 	})

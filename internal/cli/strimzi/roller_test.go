@@ -288,7 +288,7 @@ func (o *operator) checkPorts(withExporter, without, withReporter *testPod) {
 			metrics, _ := get("http://"+p.MetricsAddress+"/metrics", nil)
 			return strings.Contains(metrics, name)
 		})
-		if _, err := get("http://"+p.MetricsAddress+"/acls/unused", nil); err == nil {
+		if _, err := get("http://"+p.MetricsAddress+"/debug/pprof/", nil); err == nil {
 			t.Error("the port of the metrics serves ACLs")
 		}
 	}

@@ -1,5 +1,5 @@
-// Gendoc writes docs/reference/config.md from the table of configuration keys. Run it in the
-// repository's root: go run ./internal/config/gendoc
+// Gendoc writes docs/reference/config.md from the table of configuration keys, and the Helm chart's copy of the
+// secure settings. Run it in the repository's root: go run ./internal/config/gendoc
 package main
 
 import (
@@ -10,8 +10,10 @@ import (
 )
 
 func main() {
-	if err := os.WriteFile("docs/reference/config.md", config.Markdown(), 0o644); err != nil {
-		fmt.Fprintln(os.Stderr, "gendoc:", err)
-		os.Exit(1)
+	for path, content := range map[string][]byte{"docs/reference/config.md": config.Markdown(), config.ChartTemplatePath: config.ChartTemplate()} {
+		if err := os.WriteFile(path, content, 0o644); err != nil {
+			fmt.Fprintln(os.Stderr, "gendoc:", err)
+			os.Exit(1)
+		}
 	}
 }

@@ -164,11 +164,10 @@ func Of(static *config.Config, stored Stored) State {
 			Dynamic: stored.protectiveKeysOf(l.Name)})
 	}
 	for _, l := range b.Listeners {
-		needsSASL := l.Protocol.SASL() && !c.ListenerSwitch(l.Name, "barnabas.sasl.anonymous.enable")
 		if l.Controller { // it has no dynamic settings
-			add(l, Controller, b.Metadata.Secret != "" || needsSASL || static.RequiresCertificate(l))
+			add(l, Controller, static.RequiresLogin(l))
 		} else if !b.Metadata.NoBroker {
-			add(l, Kafka, needsSASL || c.RequiresCertificate(l))
+			add(l, Kafka, c.RequiresLogin(l))
 		}
 	}
 	if b.Metadata.NoBroker {

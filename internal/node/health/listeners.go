@@ -30,3 +30,18 @@ func (w *Watch) checkClosedListeners() (found []incident.Incident) {
 	}
 	return found
 }
+
+// checkOpenController finds a controller listener at which other machines can go around the logins of clients.
+func (w *Watch) checkOpenController() []incident.Incident {
+	if w.OpenController == nil {
+		return nil
+	}
+	name := w.OpenController()
+	if name == "" {
+		return nil
+	}
+	return []incident.Incident{{Kind: incident.KindOpenController,
+		Headline: "Clients must log in, but the controller listener " + name + " serves other machines without a login",
+		Detail:   "a program that reaches it has the permissions of a node, and can read and change all metadata",
+		Advice:   "give all nodes the same barnabas.cluster.secret, or give that listener SASL or required certificates; then restart them"}}
+}

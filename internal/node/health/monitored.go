@@ -1,9 +1,6 @@
 package health
 
-import (
-	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
-)
+import "github.com/barnabas-broker/barnabas/internal/base/exposition"
 
 // Monitored is the node on which the administration port reports.
 type Monitored interface {
@@ -15,8 +12,6 @@ type Monitored interface {
 	ReplicasBehind() int
 	// Problems returns what is wrong although clients are served, one line for each problem.
 	Problems() []string
-	// UnusedACLs returns the ACLs that have not decided any request since the broker loaded them.
-	UnusedACLs() []*acl.Binding
 	// WriteMetrics writes the broker's metrics; partitions adds those of each topic and partition.
 	WriteMetrics(w *exposition.Writer, partitions bool)
 }

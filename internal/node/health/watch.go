@@ -85,6 +85,9 @@ type Sources struct {
 	IssuerOutages func() map[string]error
 	// ClosedListeners returns the listeners that did not open. It may be nil, and any goroutine may call it.
 	ClosedListeners func() []*security.StoredSettingsError
+	// OpenController returns the name of the controller listener if it lacks the login that clients need, and otherwise "". It may be
+	// nil, and any goroutine may call it.
+	OpenController func() string
 	// MinISR returns min.insync.replicas of a topic. It may be nil, and any goroutine may call it.
 	MinISR func(topic string) int
 	// InternalFactors returns the configured replication factor of each internal topic. It may be nil, and any goroutine may call it.

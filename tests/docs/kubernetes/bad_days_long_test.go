@@ -64,7 +64,7 @@ lose_volumes() {
 
 // installPlain is a cluster without security that clients outside reach.
 const installPlain = "helm install barnabas deploy/helm/barnabas " +
-	"--set image.tag=TAG,external.type=NodePort,external.nodePort=$port,external.allowInsecure=true --wait"
+	"--set image.tag=TAG,security.enabled=false,external.type=NodePort,external.nodePort=$port,external.allowInsecure=true --wait"
 
 // rollbackSteps run while clients outside go on. documented is the page's rollback.
 func rollbackSteps(documented block) []block {
@@ -202,8 +202,9 @@ test -z "$(kubectl get secret -l barnabas/cluster=barnabas -o name)"`)
 }
 
 // forgottenValues turns the security of one broker on. An upgrade without the values must not turn it off.
-const forgottenValues = `helm install barnabas deploy/helm/barnabas --set image.tag=TAG --wait
+const forgottenValues = `helm install barnabas deploy/helm/barnabas --set image.tag=TAG,security.enabled=false --wait
 upgrade --set security.enabled=true --wait
-fails 'values were probably not passed.*less protection' helm upgrade barnabas deploy/helm/barnabas --set image.tag=TAG
+fails 'security.enabled has no default' helm upgrade barnabas deploy/helm/barnabas --set image.tag=TAG
+fails 'values were probably not passed.*less protection' helm upgrade barnabas deploy/helm/barnabas --set image.tag=TAG,security.enabled=false
 has_brokers 1
 ` + removal

@@ -89,7 +89,7 @@ func (s *scenario) plain(all []block) {
 	// The earlier program cannot run the hooks, which generate Secrets. The next upgrade leaves this one as it is. Brokers and jobs
 	// reject the setting from secretConfig if they lack its file.
 	all[0].script = "kubectl create secret generic barnabas-cluster --from-literal=secret=$(openssl rand -hex 32) --from-literal=partitions=2\n" +
-		all[0].script + ` --no-hooks --set clusterSecretName=barnabas-cluster --set-json 'secretConfig={"num.partitions": ` +
+		all[0].script + ` --no-hooks --set security.enabled=false,clusterSecretName=barnabas-cluster --set-json 'secretConfig={"num.partitions": ` +
 		`{"name": "barnabas-cluster", "key": "partitions"}}'`
 	for _, b := range all[:installing] {
 		s.run(strings.Replace(b.script, "image.tag=TAG", "image.tag=EARLIER_TAG", 1))

@@ -40,7 +40,7 @@ is_whole() {
 
 // onThreeNodes installs one broker in each zone, and runs steps under load.
 func (s *scenario) onThreeNodes(steps []block) {
-	s.run(`helm install barnabas deploy/helm/barnabas --set image.tag=TAG,replicas=3,racks.enabled=true --wait
+	s.run(`helm install barnabas deploy/helm/barnabas --set image.tag=TAG,security.enabled=false,replicas=3,racks.enabled=true --wait
 has_brokers 3
 kubectl get pod barnabas-{0,1,2} -o jsonpath='{.items[*].spec.nodeName}{"\n"}' | tee nodes
 ` + awaitService)
@@ -124,7 +124,8 @@ kubectl wait --for=create pod/barnabas-0 --timeout 5m`},
 
 // rendered applies manifests that no tool with hooks has seen. Fewer replicas must be rejected, and work by the page's steps.
 func (s *scenario) rendered(documented []block) {
-	install, shrink := documented[0].script, joined(documented[1:])
+	withoutLogins := strings.NewReplacer("security.enabled=true", "security.enabled=false").Replace // the load has no password
+	install, shrink := withoutLogins(documented[0].script), withoutLogins(joined(documented[1:]))
 	s.run(install + "\nkubectl rollout status statefulset barnabas --timeout 10m\nhas_brokers 5\ninside topic create orders -p 20\n" + awaitService)
 	s.underLoad([]block{
 		{"fewer replicas are rejected", "apply() {\n" + strings.Replace(install, "replicas=5", "replicas=3", 1) + `

@@ -14,7 +14,7 @@ import (
 // plainZooKeeper runs a single broker without security, whose jobs have the brokers' settings.
 func (s *scenario) plainZooKeeper() {
 	s.startZooKeeper("2181", "clientPort=2181\n")
-	s.run(`helm install barnabas deploy/helm/barnabas --set image.tag=TAG,zookeeper.connect=10.89.0.2:2181/kafka \
+	s.run(`helm install barnabas deploy/helm/barnabas --set image.tag=TAG,security.enabled=false,zookeeper.connect=10.89.0.2:2181/kafka \
   --set-json 'declared.topics=[{"name": "orders"}]' --wait --timeout 10m
 inside produce orders hello
 inside cluster close-to-apache | grep "nothing to change"

@@ -71,6 +71,8 @@ func testCluster(t *testing.T, secure bool) {
 	}
 
 	steps, install := changes, walk.Parse(page, "secure")
+	// The earlier program writes the plan, and version 0.1.0 needs the flag for a secure one.
+	install.Script = strings.Replace(install.Script, "cluster plan ", "cluster plan --secure ", 1)
 	if !secure {
 		steps = slices.DeleteFunc(slices.Clone(steps), func(name string) bool { return name == "certificates" })
 		first, _, _ := strings.Cut(walk.Parse(page, "").Script, "\n") // the rest is run by tests/docs

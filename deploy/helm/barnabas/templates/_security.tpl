@@ -13,9 +13,7 @@ CLIENTS has that mechanism, so the external listener does not accept the user.
 */}}
 {{- define "barnabas.securitySettings" -}}
 {{- $password := "${pod:/run/barnabas:node-password}" -}}
-security.profile: strict
-authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
-sasl.enabled.mechanisms: SCRAM-SHA-512
+{{ include "barnabas.secureSettings" . }}
 sasl.mechanism.inter.broker.protocol: SCRAM-SHA-512
 inter.broker.listener.name: REPLICATION
 listener.name.replication.scram-sha-512.sasl.jaas.config: {{ include "barnabas.login" (list "barnabas-node" $password) | quote }}

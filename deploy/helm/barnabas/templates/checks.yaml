@@ -5,6 +5,11 @@
 {{- $superUsers := list "admin" "barnabas-node" "barnabas-job" }}
 {{- $settings := merge dict (.Values.secretConfig | default dict) (.Values.config | default dict) }}
 
+{{- /* The chart cannot tell a new release from an old one. A default would open the first, or shut out the clients of the second. */}}
+{{- if not (kindIs "bool" $isSecure) }}
+{{- fail "security.enabled has no default. Set security.enabled=true for TLS, logins and ACLs, or security.enabled=false for a cluster in which every client may do everything. An existing release must keep its value: helm upgrade needs your values again, or --reuse-values. Chart 0.1.0 had false" }}
+{{- end }}
+
 {{- range $key, $value := omit .Values "global" }}{{ include "barnabas.checkNumbers" (list $key $value) }}{{ end }}
 {{- range $section, $labels := dict "commonLabels" .Values.commonLabels "podLabels" .Values.podLabels "jobs.podLabels" (.Values.jobs).podLabels }}
 {{- range $key, $_ := $labels }}

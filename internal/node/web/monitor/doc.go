@@ -1,4 +1,4 @@
-// Package monitor serves the administration port over HTTP: /metrics, /livez, /readyz, /acls/unused and /debug/pprof.
+// Package monitor serves the administration port over HTTP: /metrics, /livez, /readyz and /debug/pprof.
 //
 // A [Server] only serves GET and HEAD, and changes nothing. It asks for no password, so it belongs on the loopback interface or behind a
 // proxy that authenticates clients. Profiles and ACLs are served only to clients on the same machine.

@@ -32,7 +32,7 @@ type Options struct {
 	Address string       // host:port; port 0 takes a free one
 	Version string       // version of this program
 	Logger  *slog.Logger // default: discard
-	NoDebug bool         // profiles and /acls/unused are not served, not even to this machine
+	NoDebug bool         // profiles are not served, not even to this machine
 	// ProbesOnly gives other machines only /livez and /readyz, without the problems that /readyz lists.
 	ProbesOnly bool
 	// Hosts are more names under which metrics and probes are served.
@@ -117,10 +117,9 @@ func (s *Server) monitoringRoutes() *http.ServeMux {
 
 func (s *Server) routes() http.Handler {
 	mux := s.monitoringRoutes()
-	mux.HandleFunc("/acls/unused", s.unusedACLs)
 	addProfileRoutes(mux)
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, "barnabas "+s.version+"\n\n/metrics\n/metrics?partitions=false\n/livez\n/readyz\n/acls/unused\n/debug/pprof/\n")
+		fmt.Fprint(w, "barnabas "+s.version+"\n\n/metrics\n/metrics?partitions=false\n/livez\n/readyz\n/debug/pprof/\n")
 	})
 	return mux
 }
@@ -175,7 +174,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// isRemotelyAccessiblePath reports whether other machines may request a path, if they reach the port. Profiles and ACLs reveal more than
+// isRemotelyAccessiblePath reports whether other machines may request a path, if they reach the port. Profiles reveal more than
 // monitoring needs, and a profile slows the broker.
 func isRemotelyAccessiblePath(path string) bool {
 	return path == "/" || path == "/metrics" || path == "/livez" || path == "/readyz"

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
@@ -32,8 +31,7 @@ func (b *fakeBroker) Absence() string {
 
 func (b *fakeBroker) Ready() bool { return b.ready.Load() }
 
-func (b *fakeBroker) UnusedACLs() []*acl.Binding { return nil }
-func (b *fakeBroker) ReplicasBehind() int        { return int(b.behind.Load()) }
+func (b *fakeBroker) ReplicasBehind() int { return int(b.behind.Load()) }
 
 func (b *fakeBroker) Problems() []string { return []string{"the disk is full"} }
 
@@ -180,7 +178,7 @@ func TestForeignHostIsRejectedOnEveryPath(t *testing.T) {
 // Prometheus reaches the port by the name of a service.
 func TestOpenPortServesMetricsUnderAnyHost(t *testing.T) {
 	s := open(t, "0.0.0.0:0")
-	for path, want := range map[string]int{"/metrics": 200, "/livez": 200, "/readyz": 503, "/debug/pprof/heap": 421, "/acls/unused": 421} {
+	for path, want := range map[string]int{"/metrics": 200, "/livez": 200, "/readyz": 503, "/debug/pprof/heap": 421} {
 		if got, _ := ask(t, s, "GET", path, "Host", "kafka-metrics.monitoring.svc:9644"); got != want {
 			t.Errorf("%s returned %d, not %d", path, got, want)
 		}
@@ -313,7 +311,7 @@ func TestOtherMachinesSeeNoProfilesAndACLs(t *testing.T) {
 		{name: "turned off", from: "127.0.0.1", to: "127.0.0.1", noDebug: true},
 	} {
 		s.noDebug = tt.noDebug
-		for path, isPublic := range map[string]bool{"/debug/pprof/": false, "/debug/pprof/heap": false, "/acls/unused": false, "/metrics": true, "/livez": true} {
+		for path, isPublic := range map[string]bool{"/debug/pprof/": false, "/debug/pprof/heap": false, "/metrics": true, "/livez": true} {
 			if got := status(path, tt.from, tt.to, tt.header); (got != http.StatusForbidden) != (tt.isServed || isPublic) {
 				t.Errorf("%s, %s: status %d", tt.name, path, got)
 			}
@@ -327,7 +325,7 @@ func TestListedHostGetsOnlyMetricsAndProbes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	for path, want := range map[string]int{"/metrics": 200, "/livez": 200, "/debug/pprof/heap": 421, "/acls/unused": 421} {
+	for path, want := range map[string]int{"/metrics": 200, "/livez": 200, "/debug/pprof/heap": 421} {
 		if got, _ := ask(t, s, "GET", path, "Host", "proxy.example"); got != want {
 			t.Errorf("%s returned %d, not %d", path, got, want)
 		}
