@@ -33,6 +33,8 @@ type Damage struct {
 	// IsMissing says that the batches are gone and have left no bad bytes, as when a segment's file was removed. In a compacted log,
 	// only this entry distinguishes such a loss from a gap that compaction has left.
 	IsMissing bool `json:"missing,omitempty"`
+	// MayLackAborts says that a start has rebuilt the transaction index without these batches. See [Log.InspectLosses].
+	MayLackAborts bool `json:"mayLackAborts,omitempty"`
 }
 
 // OffsetRange is the offsets from From up to, but not including, To.
@@ -236,6 +238,7 @@ func (l *Log) swapAndStoreDamage(change func(damageList) damageList) (isChanged 
 	}
 	if isChanged {
 		l.setDamage(after)
+		l.manager.damageRecorder.record(before, after, l.manager.opts.Now())
 	}
 	err = l.storeDamage(after)
 	l.isDamageUnstored = err != nil

@@ -395,6 +395,9 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	r.epochs.TruncateFromEnd(end)
 	r.epochs.TruncateFromStart(start)
 	l.epochs.Store(r.epochs)
+	if err := l.doubtAbortsFrom(slices.Min(append([]int64{r.txnsFrom}, r.damagedTxnIndexes...))); err != nil {
+		return err
+	}
 	if err := r.loadProducers(end); err != nil {
 		return err
 	}

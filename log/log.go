@@ -200,6 +200,7 @@ type Log struct {
 
 	damage           atomic.Pointer[damageList] // nil while the log has no damage and no accepted loss; see damage.go
 	damageMu         sync.Mutex                 // held while damage is changed and stored; no other lock is taken under it
+	repairMu         sync.Mutex                 // held by a repair, and while damage is given up; it is taken before mu
 	isDamageUnstored bool                       // the last change of damage is not on the disk; guarded by damageMu
 
 	openMu  sync.Mutex // held while a segment's file is opened

@@ -167,6 +167,7 @@ type Manager struct {
 	keptHolds      []keptHold           // guarded by savedMu; see HoldKept
 	holdsFoundLogs atomic.Bool          // see ReleaseKept
 	runningSince   time.Time            // when startup was complete
+	damageRecorder damageRecorder
 	onRepairNeeded atomic.Pointer[func(*Log)]
 	running        atomic.Bool // startup is complete, so only disk errors take a directory offline
 

@@ -358,7 +358,9 @@ func (r *segmentRecovery) checkBatch(o *openSegment, scan *batchScanner, next in
 		}
 	}
 	doubted, err := r.checkAgainstNextBatch(scan, next)
-	if doubted && trusted {
+	// The transaction index may be rebuilt from the markers, so a damaged marker must be known before that, however old it is.
+	isControl := h.magic >= 2 && scan.batch.IsControl()
+	if trusted && (doubted || (isControl && err == nil)) {
 		_, err = r.verifyChecksum(scan)
 	}
 	return err

@@ -37,8 +37,10 @@ func (e *NoCopyError) Error() string { return e.Reason }
 var ErrRepairOutdated = errors.New("the log has changed during the repair")
 
 // Repair replaces the damaged offsets with the batches that read returns. If it succeeds, they are on the disk and are served. The error
-// is one of read, a [NoCopyError], [ErrRepairOutdated], or one of the disk. Calls for one log must not overlap.
+// is one of read, a [NoCopyError], [ErrRepairOutdated], or one of the disk.
 func (l *Log) Repair(damaged OffsetRange, read CopyReader) error {
+	l.repairMu.Lock()
+	defer l.repairMu.Unlock()
 	defer l.manager.pauseCleaning(l.partition)()
 	for wanted := damaged; ; {
 		r, err := l.newReplacement(wanted, read)

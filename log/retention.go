@@ -218,7 +218,7 @@ func (l *Log) syncSnapshotsLocked(producers *producer.StateManager, segments seg
 		return nil
 	}
 	for _, s := range segments {
-		if producers.CanReadSnapshot(s.baseOffset) {
+		if _, err := producers.ReadSnapshot(s.baseOffset); err == nil {
 			continue
 		}
 		if err := l.rebuildSnapshotLocked(producers, s.baseOffset); vfs.IsDiskError(err) {

@@ -37,6 +37,14 @@ func (m *Manager) Repairs() []Repair {
 	return repairs
 }
 
+// RepairsOf is [Manager.Repairs] for one log.
+func (m *Manager) RepairsOf(l *log.Log) (repairs []Repair) {
+	for _, d := range l.Damage() {
+		repairs = append(repairs, m.repairStates.of(d))
+	}
+	return repairs
+}
+
 // repairStates holds the outcome of the last attempt for each range that is still damaged.
 type repairStates struct {
 	mu          sync.Mutex // a leaf lock

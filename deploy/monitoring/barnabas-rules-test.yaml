@@ -46,6 +46,24 @@ tests:
     input_series:
       - *west
       - *east
+      # West repairs its damage between two scrapes, so only the notice shows it. East has no good copy.
+      - {series: 'barnabas_incidents{job="barnabas",instance="a",kind="repaired",severity="notice"}', values: '0x4 1x20'}
+      - {series: 'barnabas_incidents{job="barnabas",instance="b",kind="lost",severity="critical"}', values: '0x4 1x20'}
+    alert_rule_test:
+      - alertname: BarnabasCriticalIncident
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: barnabas, cluster_id: east, kind: lost}
+            exp_annotations: {summary: "An incident of the kind lost is open: `barnabas cluster status` has its cause and the next step."}
+      - alertname: BarnabasNotice
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, cluster_id: west, kind: repaired}
+            exp_annotations: {summary: "An incident of the kind repaired is open: `barnabas cluster status` has its cause and the next step."}
+  - interval: 1m
+    input_series:
+      - *west
+      - *east
       - {series: 'barnabas_incidents{job="barnabas",instance="a",kind="behind",severity="warning"}', values: '0x4 1x20'}
       - {series: 'barnabas_incidents{job="barnabas",instance="b",kind="behind",severity="warning"}', values: '0x24'}
     alert_rule_test:

@@ -17,6 +17,7 @@ func Methods() []*Info {
 		TenantBytes.Info, OthersTenantBytes.Info, RemoteSummaries.Info, OpenReplicaStream.Info, Multiplex.Info, DescribeCompaction.Info, Latency.Info,
 		ReadCopy.Info,
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
+		ListDamage.Info(), InspectLoss.Info, AcceptLoss.Info,
 		DeletedTopics.Info(), PurgeableTopics.Info(), KeptLogs.Info, AllKeptLogs.Info, KeptPositions.Info(), UsersOfTopics.Info,
 		UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info, LowerKeptPositions.Info, GroupsBeyondEnds.Info(),
 		Clients.Info(), TopicTraffic.Info, ClientEvidence.Info,
@@ -171,6 +172,27 @@ var (
 		Name: "remote.accept-loss", Doc: "lets consumers pass over lost offsets",
 		OnCluster: all(acl.Alter), OnTopics: acl.Delete,
 	}, RemoteLoss.changes)
+)
+
+// Damaged records on the broker's disks. To give them up needs the same permissions as [AcceptRemoteLoss]. Alter on the cluster also
+// covers the markers, as it does for WriteTxnMarkers.
+var (
+	ListDamage = newPaged[Topics](Info{
+		Name: "damage.list", Doc: "the offsets that the broker's replicas of topics cannot serve, and the state of their repair",
+		OnCluster: all(acl.DescribeConfigs), OnTopics: acl.DescribeConfigs,
+		IsCharged: true,
+	}, nil, Damage.key)
+
+	InspectLoss = newMethod[DamagedPartition, []Loss](Info{
+		Name: "damage.inspect-loss", Doc: "the damaged offsets of a partition that no replica has, and the transactions that may have ended in them",
+		OnCluster: all(acl.DescribeConfigs), OnTopics: acl.DescribeConfigs,
+		IsCharged: true,
+	}, nil)
+
+	AcceptLoss = newMethod[Loss, None](Info{
+		Name: "damage.accept-loss", Doc: "lets readers of the broker's replica pass such offsets, and ends those transactions",
+		OnCluster: all(acl.Alter), OnTopics: acl.Delete, MaxBytes: 16 << 20,
+	}, Loss.changes)
 )
 
 // Deleted topics. An undelete can put records under a name that others may read, and a purge takes away the protection against a

@@ -76,7 +76,7 @@ var timeoutArguments = map[string][]string{
 	"quota set": {"--user u producer_byte_rate=1000"}, "quota delete": {"--user u"}, "token renew": {"id"}, "token expire": {"id"},
 	"mirror create": {"m t --from $SILENT"}, "mirror pause": {"m"}, "mirror resume": {"m"},
 	"mirror promote": {"m"}, "mirror failover": {"m"}, "mirror undo": {"m"}, "mirror delete": {"m"},
-	"mirror schemas": {"--from-registry http://$SILENT"}, "remote accept-loss": {"t"},
+	"mirror schemas": {"--from-registry http://$SILENT"}, "remote accept-loss": {"t"}, "topic accept-loss": {"t"},
 	"apply": {"$DIR/topics.yaml --execute"}, "tenant add": {"$NEW. max.topics=1"},
 	"migrate plan": {"", "$DIR/zookeeper"}, "migrate check": {"1"}, "migrate copy": {"$DIR/zookeeper"}, "migrate cancel": {"$DIR/zookeeper"},
 	"migrate verify": {"$DIR/zookeeper"}, "migrate offsets": {"$DIR/zookeeper"}, "migrate leave": {"$DIR/zookeeper"},

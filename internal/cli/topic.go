@@ -20,7 +20,7 @@ import (
 func topicCommand() *command {
 	return &command{name: "topic", summary: "list, create, describe, alter and delete topics", sub: []*command{
 		topicListCommand(), topicCreateCommand(), topicDescribeCommand(), topicAlterCommand(), topicDeleteCommand(),
-		topicUndeleteCommand(), topicOffsetsCommand(), topicDeleteRecordsCommand(),
+		topicUndeleteCommand(), topicOffsetsCommand(), topicDeleteRecordsCommand(), topicAcceptLossCommand(),
 	}}
 }
 

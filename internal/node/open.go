@@ -262,7 +262,6 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		n.serving.Store(b)
 		n.stopProtection = n.keepProtection(decided)
 		n.recordStartChanges(b.Audit)
-		n.watch.NoteLosses(n.logs.Losses())
 		n.initial.createBeforeServing(ctx)
 	}
 	n.memory.OnTick(n.countMetadata)

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/node/balance"
 	"github.com/barnabas-broker/barnabas/internal/node/cruisecontrol"
+	"github.com/barnabas-broker/barnabas/internal/node/damage"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/node/latency"
 	"github.com/barnabas-broker/barnabas/internal/node/positions"
@@ -76,7 +77,9 @@ func (n *Node) openServices() {
 	n.traffic = traffic.Open(traffic.Options{Clients: b.Clients, Image: b.Image, Partitions: b.Replicas.All,
 		FS: n.opts.Env.FS, Dir: n.logs.Dirs()[0].Path, NoSync: n.opts.NoSync, Logger: b.Logger})
 
-	n.services = slices.Concat([]Service{n.tiering, deletions}, n.opts.extensions().Services(n.host()),
+	repairs := &damage.Service{NodeID: b.NodeID, Logs: n.logs, Replicas: b.Replicas, Now: n.opts.Clock.Now, Logger: n.namedLogger("incident")}
+
+	n.services = slices.Concat([]Service{n.tiering, deletions, repairs}, n.opts.extensions().Services(n.host()),
 		[]Service{latencies, balancer, reporter, n.watch, n.recorder, n.traffic})
 	if n.former != nil {
 		n.services = append(n.services, n.former)

@@ -60,6 +60,22 @@ sed -i s/orders/ordars/ "$MACHINES"/kafka-3/*/old/__cluster_metadata-1/*.log`),
 barnabas consume single --from-beginning --exit | sed 's/^/read /'`, "is damaged", "healthy", "read kept"))
 }
 
+// Both replicas have the same bit changed. A consumer meets it on the leader, whose repair then finds it on the follower.
+func TestDamagePageRunsAsWritten(t *testing.T) {
+	runOnThreeMachines(t,
+		walk.Step(`barnabas topic delete orders
+barnabas topic create orders --assignment 1:2 -c compression.type=uncompressed
+for value in one damaged three; do barnabas produce orders $value; done
+for host in kafka-1 kafka-2; do ssh $host systemctl stop barnabas; done
+sed -i s/damaged/dameged/ "$MACHINES"/*/data/*/orders-0/*.log
+for host in kafka-1 kafka-2; do ssh $host systemctl start barnabas; done
+barnabas cluster status --wait 2m --available
+if barnabas consume orders --from-beginning --exit --timeout 3s; then exit 1; fi
+until barnabas topic accept-loss orders 2>&1 | grep 'brokers 1 and 2' > /dev/null; do sleep 0.2; done`, "cannot read orders-0 from offset 1 on"),
+		parse(t, "damage.md", ""),
+		walk.Step("barnabas cluster status --wait 2m\nbarnabas consume orders --from-beginning --exit | paste -s -d ' '", "given up", "one three"))
+}
+
 func TestPartitionRepairsRunAsWritten(t *testing.T) {
 	runOnThreeMachines(t,
 		walk.Step("ssh kafka-2 systemctl stop barnabas\n"+awaitListed("--under-replicated")),

@@ -184,6 +184,7 @@ func (c *fixture) securityCommands() []commandLine {
 		command("remote status", has("state: owned")),
 		command("remote take-over", has("owns the store already")),
 		command("remote leave", has("topics are tiered")).isRejected(),
+		command("topic accept-loss", has("no records of these partitions")).with(c.topics.names()...),
 		command("remote accept-loss", has("no records of these topics")).with(c.topics.names()...),
 		command("remote move node-1/server.properties moved.properties", has("would copy")),
 		command("key status", lines(3+brokerCount)),

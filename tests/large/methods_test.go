@@ -175,6 +175,9 @@ func (c *fixture) checkMethodsWereCalled(t *testing.T) {
 	checkCoverage(t, existing, tested, map[string]string{
 		adminapi.Statistics.Name:              "only the console may call it, and its pages do",
 		adminapi.AcceptRemoteLoss.Name:        "it only writes, one range of offsets",
+		adminapi.ListDamage.Info().Name:       "`topic accept-loss` calls it",
+		adminapi.InspectLoss.Name:             "it reads one partition",
+		adminapi.AcceptLoss.Name:              "it only writes, one range of offsets",
 		adminapi.FailMirrorTopics.Name:        "it only writes, for topics with stale keys, and as mirror.drain does",
 		adminapi.UndeleteTopic.Name:           "it reads one topic; TestUndelete has a wide one",
 		adminapi.KeptPositions.Info().Name:    "it reads one topic",

@@ -25,6 +25,8 @@ const (
 	KindRemoteLoss      Kind = "remote-loss"
 	KindListener        Kind = "listener"
 	KindLost            Kind = "lost"
+	KindDamaged         Kind = "damaged"
+	KindRepaired        Kind = "repaired"
 	KindCleanup         Kind = "cleanup"
 	KindStart           Kind = "start"
 	KindNodeLogin       Kind = "node-login"
@@ -176,8 +178,11 @@ var table = []Row{
 		Meaning: "A listener with dynamic settings is closed, because its settings did not load at the start.",
 		Guide:   "guides/security.md#dynamic-settings-of-a-listener"},
 	{Kind: KindLost, Severity: Critical,
-		Meaning: "The only replica of a partition has started with fewer records than it had stored.",
-		Guide:   "guides/troubleshooting.md#the-only-replica-has-lost-records"},
+		Meaning: "Records are damaged or missing, and no replica has a good copy. Readers stop before them.",
+		Guide:   "guides/damage.md#no-replica-has-a-good-copy"},
+	{Kind: KindDamaged, Severity: Critical,
+		Meaning: "Records are damaged or missing on one replica. Their repair is under way, or waits for a broker.",
+		Guide:   "guides/damage.md#a-repair-does-not-end"},
 	{Kind: KindCleanup, Severity: Critical, NeedsAllBrokers: true,
 		Meaning: "An internal topic is no longer compacted, or has got a retention time. Offsets, transactions or schemas can be deleted."},
 	{Kind: KindStart, Severity: Critical,
@@ -236,6 +241,9 @@ var table = []Row{
 		Guide:   "guides/operations.md#a-disk-is-full"},
 	{Kind: KindSaved, Severity: Notice,
 		Meaning: "Acknowledged records were given up, and are saved in a data directory."},
+	{Kind: KindRepaired, Severity: Notice,
+		Meaning: "In the last three days, damaged records were repaired or given up. The disk may be failing.",
+		Guide:   "guides/damage.md#after-a-repair"},
 	{Kind: KindExpiring, Severity: Notice,
 		Meaning: "A listener's certificate expires within two weeks.",
 		Guide:   "guides/cluster.md#renew-the-certificates"},

@@ -238,7 +238,7 @@ func (c *Cluster) readRecords(ctx context.Context, ranges []records.Range, optio
 		return nil
 	})
 	if unread, ok := errors.AsType[*records.ReadError](err); ok {
-		return wrapError(unread.Err, "cannot read %s-%d to its end", unread.Topic, unread.Partition)
+		return wrapError(unread.Err, "cannot read %s", unread.Rest())
 	}
 	return err
 }

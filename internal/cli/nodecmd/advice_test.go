@@ -202,6 +202,7 @@ var testsOfAdvice = map[string]string{
 	"freeSpaceAdvice: cluster log-dirs":                      "TestAdviceForAFullDisk",
 	"keyAdvice: key rotate":                                  "TestLostKeyOfACommandIsReportedUntilARotationSavesTheCluster",
 	"logControllerMove: cluster status":                      "", // an event, and no incident
+	"lossIncident: topic accept-loss":                        "TestDamageWithoutACopyStopsReadersUntilItIsGivenUp",
 	"lossIncidents: remote accept-loss":                      "TestAdviceForAFailingAndALostStore",
 	"Incidents: mirror describe":                             "TestAdviceForAMirror",
 	"topicIncident: mirror delete":                           "TestAdviceForAMirror",

@@ -311,8 +311,8 @@ func TestSoleReplicaWithoutItsSegmentsIsReported(t *testing.T) {
 	n.restart()
 	lost := n.advice(incident.KindLost)
 	expectMatch(t, "orders-0 from offset 0 to 1", lost.Detail)
-	expectMatch(t, "can overwrite", lost.Advice)
 	n.restart()
+	n.advice(incident.KindLost).confirm("topic accept-loss")
 	lost.awaitEnd()
 }
 

@@ -36,7 +36,7 @@ func (c *Chunk) decode(decompressor kgo.Decompressor) (all []*kgo.Record, _ erro
 		size := h.Size()
 		read, _ := kgo.ProcessFetchPartition(options, &kmsg.FetchResponseTopicPartition{Partition: c.Partition, RecordBatches: rest[:size]}, decompressor, nil)
 		if read.Err != nil {
-			return nil, &ReadError{Topic: c.Topic, Partition: c.Partition, Err: read.Err}
+			return nil, &ReadError{Topic: c.Topic, Partition: c.Partition, Offset: c.Start, Err: read.Err}
 		}
 		for _, r := range read.Records {
 			c.Mark(r, h.BaseOffset)

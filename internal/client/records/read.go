@@ -22,9 +22,9 @@ const (
 	fetchBytes     = 16 << 20
 	partitionBytes = 1 << 20
 	retryPause     = 100 * time.Millisecond
-	// remoteWaitMs is the longest wait of a fetch. A fetch asks for no minimum of bytes, so only a read from remote storage
-	// waits, on brokers that have no limit of their own for that.
-	remoteWaitMs = 5000
+	// remoteWait is the longest wait of a fetch. A fetch asks for no minimum of bytes, so it waits only for a repair, or for a read
+	// from remote storage on brokers that have no limit of their own for that.
+	remoteWait = 5 * time.Second
 )
 
 // Range is the offsets from Start up to End, without End, of one partition.
@@ -66,14 +66,22 @@ func (c kgoCluster) RequestBroker(ctx context.Context, id int32, req kmsg.Reques
 type ReadError struct {
 	Topic     string
 	Partition int32
+	Offset    int64 // the first one that was not read
 	Err       error
 }
 
-func (e *ReadError) Error() string {
-	return fmt.Sprintf("cannot read %s-%d to its end: %v", e.Topic, e.Partition, e.Err)
+// Rest names what was not read, such as "orders-0 from offset 700 on".
+func (e *ReadError) Rest() string {
+	return fmt.Sprintf("%s-%d from offset %d on", e.Topic, e.Partition, e.Offset)
 }
 
+func (e *ReadError) Error() string { return fmt.Sprintf("cannot read %s: %v", e.Rest(), e.Err) }
+
 func (e *ReadError) Unwrap() error { return e.Err }
+
+// ErrHeldBack says that a leader has responded without records, offsets or an error. Barnabas does so while it waits for a repair or a
+// download.
+var ErrHeldBack = errors.New("its leader holds the records back, because they are damaged or have not come from the object store")
 
 var (
 	errTruncated = errors.New("the partition has lost records that were read already, by an unclean election")
@@ -109,12 +117,7 @@ func Read(ctx context.Context, client *kgo.Client, ranges []Range, options ReadO
 
 // ReadChunks is [Read] for a caller that decodes the batches itself. each gets the chunks of one round of fetches, and may keep them.
 func ReadChunks(ctx context.Context, cluster Cluster, ranges []Range, options ReadOptions, each func([]Chunk) error) error {
-	r := &reader{cluster: cluster, options: options}
-	for _, one := range ranges {
-		if one.Start < one.End {
-			r.unread = append(r.unread, &cursor{Range: one, leader: -1, epoch: -1})
-		}
-	}
+	r := newReader(cluster, ranges, options)
 	for progressed := time.Now(); len(r.unread) > 0; {
 		r.chunks = nil
 		moved, err := r.fetchOnce(ctx)
@@ -130,15 +133,24 @@ func ReadChunks(ctx context.Context, cluster Cluster, ranges []Range, options Re
 			progressed = time.Now()
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case options.NoRetries && r.unread[0].err != nil && !errors.Is(r.unread[0].err, errRemote):
+		case options.NoRetries && r.unread[0].err != nil && !errors.Is(r.unread[0].err, errRemote) && !errors.Is(r.unread[0].err, ErrHeldBack):
 			return r.unread[0].failure(r.unread[0].err)
 		case time.Since(progressed) >= options.Timeout:
-			return r.unread[0].failure(cmp.Or(r.unread[0].err, context.DeadlineExceeded))
+			return cmp.Or(r.stall(), r.unread[0].failure(cmp.Or(r.unread[0].err, context.DeadlineExceeded)))
 		case r.nextRound() == r.round || r.round == unstableRound:
 			time.Sleep(retryPause)
 		}
 	}
 	return nil
+}
+
+// FindStall fetches once from the start of each range. It returns a [ReadError] if a leader holds the records back or cannot read its
+// disk, and otherwise nil.
+func FindStall(ctx context.Context, cluster Cluster, ranges []Range, timeout time.Duration) error {
+	r := newReader(cluster, ranges, ReadOptions{Timeout: timeout, FixedEnd: true})
+	r.maxWait = 0
+	_, _ = r.fetchOnce(ctx) // other errors are no stall, and the caller's own reads get them too
+	return r.stall()
 }
 
 // cursor is the unread part of a range: Start is the next offset to fetch.
@@ -154,7 +166,7 @@ type cursor struct {
 }
 
 func (c *cursor) failure(err error) error {
-	return &ReadError{Topic: c.Topic, Partition: c.Partition, Err: err}
+	return &ReadError{Topic: c.Topic, Partition: c.Partition, Offset: c.Start, Err: err}
 }
 
 // noteRetriable notes an error that may pass, and returns nil. It returns any other error.
@@ -171,11 +183,33 @@ func (c *cursor) noteRetriable(err error) error {
 type reader struct {
 	cluster Cluster
 	options ReadOptions
-	chunks  []Chunk // of the current round
+	maxWait time.Duration // of a fetch
+	chunks  []Chunk       // of the current round
 	unread  []*cursor
 
 	round           roundKind
 	hasTransactions bool // a plainRound has stopped at a transactional batch; only with MarksAborted
+}
+
+func newReader(cluster Cluster, ranges []Range, options ReadOptions) *reader {
+	// A fetch of damaged records waits as long as it may. Its response must come before the timeout, or the broker would seem to be down.
+	r := &reader{cluster: cluster, options: options, maxWait: min(remoteWait, options.Timeout/3)}
+	for _, one := range ranges {
+		if one.Start < one.End {
+			r.unread = append(r.unread, &cursor{Range: one, leader: -1, epoch: -1})
+		}
+	}
+	return r
+}
+
+// stall returns the error of the first partition whose leader runs but does not send the records, or nil.
+func (r *reader) stall() error {
+	for _, c := range r.unread {
+		if errors.Is(c.err, ErrHeldBack) || errors.Is(c.err, kerr.KafkaStorageError) {
+			return c.failure(c.err)
+		}
+	}
+	return nil
 }
 
 // roundKind says what the fetches of one round ask for.
@@ -302,7 +336,7 @@ func (r *reader) buildFetchRequest(cursors []*cursor, leaders int) *kmsg.FetchRe
 	if r.options.FetchBytes > 0 {
 		req.MaxBytes = int32(max(r.options.FetchBytes/leaders, partitionBytes))
 	}
-	req.MaxWaitMillis = remoteWaitMs
+	req.MaxWaitMillis = int32(r.maxWait.Milliseconds())
 	if r.round == stableRound {
 		req.IsolationLevel = 1
 	}
@@ -356,6 +390,8 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		case len(p.RecordBatches) > 0:
 			fatal = r.splitBatches(c, p)
 		case resp.Version >= 11 && p.PreferredReadReplica >= 0: // no sign of an empty range; the leader serves the next fetch
+		case p.HighWatermark < 0:
+			c.err = ErrHeldBack
 		case r.endsAboveStable(c, p):
 			c.isUnstable = c.Start >= p.LastStableOffset || !mayWithhold
 		case !mayWithhold && r.readableEnd(p) >= c.End: // the high watermark of a new leader can still be lower

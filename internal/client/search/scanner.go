@@ -136,7 +136,8 @@ func (s *Scanner) Scan(ctx context.Context, chunk *records.Chunk, found func(*Re
 			return stop
 		}
 		if err != nil {
-			return &records.ReadError{Topic: chunk.Topic, Partition: chunk.Partition, Err: fmt.Errorf("the batch at offset %d: %w", h.BaseOffset, err)}
+			return &records.ReadError{Topic: chunk.Topic, Partition: chunk.Partition, Offset: chunk.Start,
+				Err: fmt.Errorf("the batch at offset %d: %w", h.BaseOffset, err)}
 		}
 		rest = rest[h.Size():]
 	}

@@ -22,7 +22,7 @@ func (w *Watch) checkLocalState(now time.Time) []incident.Incident {
 	found = slices.Concat(found, w.checkZnodes(), w.checkOpenZnodes(), w.checkGroupMembers(),
 		w.checkMetadataBudget(), w.checkSettingsDrift(), w.checkInternalTopics(),
 		w.markAsThisBroker(w.checkDirs(), w.checkDiskSpace(), w.checkOffline(), w.checkCertificates(now), w.checkBudget()),
-		w.markAsThisBroker(w.checkClosedListeners(), w.checkOpenController(), w.checkLosses()), w.checkInternalCleanup(),
+		w.markAsThisBroker(w.checkClosedListeners(), w.checkOpenController()), w.checkInternalCleanup(),
 		w.markAsThisBroker(w.checkReplicaCount(), w.checkLastingPools(), w.checkBatchSize()),
 		w.markAsThisBroker(w.checkGivenUp(), w.checkDeadLetters(), w.checkDirectories(), w.checkSoleCopies(), w.checkProducers()), w.checkClientRacks())
 	found = append(found, w.checkDeletions(now)...)

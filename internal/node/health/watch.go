@@ -139,7 +139,6 @@ type Watch struct {
 	readers groupPositions
 
 	transactions transactionState
-	losses       []topicLoss // constant once the broker serves
 }
 
 // New returns a watch that has seen nothing yet.

@@ -175,10 +175,9 @@ func (m *StateManager) InstallSnapshot(offset int64, entries []SnapshotEntry, li
 	return nil
 }
 
-// CanReadSnapshot reports whether the snapshot file at offset exists and is intact.
-func (m *StateManager) CanReadSnapshot(offset int64) bool {
-	_, err := readProducerSnapshot(m.fs, m.snapshotPath(offset))
-	return err == nil
+// ReadSnapshot returns the entries of the snapshot file at offset. It does not change the state.
+func (m *StateManager) ReadSnapshot(offset int64) ([]SnapshotEntry, error) {
+	return readProducerSnapshot(m.fs, m.snapshotPath(offset))
 }
 
 // AddSnapshot adds an offset to the list of snapshots. Callers do that before they write the file, because a failed write may leave a

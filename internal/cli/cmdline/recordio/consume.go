@@ -64,6 +64,8 @@ type consumer struct {
 	leftErr  error       // the most recent error of the group session
 	read     int64
 	unread   []error // errors of the partitions that cannot be read
+
+	positions positions
 }
 
 // findRanges fills c.ranges with what the partitions have now. In a consumer group the client library chooses the offsets, so it
@@ -219,7 +221,7 @@ func (c *consumer) printRecords(batch []*kgo.Record) (err error) {
 func (c *consumer) poll() error {
 	o := c.o
 	began := time.Now()
-	asked := began
+	asked, progressed := began, began
 	for o.Max < 0 || c.read < o.Max {
 		idle := c.idleLimit()
 		ctx, cancel := c.e.Ctx, context.CancelFunc(func() {})
@@ -248,6 +250,7 @@ func (c *consumer) poll() error {
 		if err := c.printRecords(fetches.Records()); err != nil {
 			return err
 		}
+		c.positions.notePolled(fetches)
 		if o.Group != "" {
 			c.cl.MarkCommitRecords(fetches.Records()...)
 		}
@@ -256,7 +259,7 @@ func (c *consumer) poll() error {
 		isFirstJoin := o.Group != "" && !c.assigned.Load() && c.left.IsZero()
 		switch {
 		case fetches.NumRecords() > 0:
-			asked = time.Now()
+			asked, progressed = time.Now(), time.Now()
 		case o.Group != "" && !c.assigned.Load() && o.Exit && !c.left.IsZero() && time.Since(c.left) > c.e.Timeout:
 			return session.WrapFailure(c.leftErr, "cannot read as a member of group %s", o.Group)
 		case isFirstJoin && o.Exit && c.e.HasTimeout && time.Since(began) > c.e.Timeout:
@@ -264,6 +267,14 @@ func (c *consumer) poll() error {
 		case wasRebalancing && o.Wait == 0:
 			asked = time.Now()
 		case idle > 0 && time.Since(asked) >= idle:
+			stall := c.findStall()
+			if stall != nil && o.Wait == 0 && time.Since(progressed) < c.e.Timeout {
+				asked = time.Now() // a repair may be under way
+				continue
+			}
+			if stall != nil {
+				return stall
+			}
 			if o.Max >= 0 && !o.Exit {
 				return &session.IncompleteError{Message: fmt.Sprintf("received %s instead of %d before --wait %v expired",
 					ops.FormatCount(int(c.read), "record"), o.Max, o.Wait)}
@@ -391,7 +402,8 @@ func Follow(e *session.Env, o FollowOptions, write func([]byte, *kgo.Record) ([]
 	return c.finish(c.poll())
 }
 
-func (c *consumer) noteAssigned(context.Context, *kgo.Client, map[string][]int32) {
+func (c *consumer) noteAssigned(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	c.positions.noteAssigned(partitions)
 	c.assigned.Store(true)
 }
 

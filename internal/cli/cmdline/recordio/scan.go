@@ -53,14 +53,27 @@ func (c *consumer) scan() error {
 		defer status.show()
 		return c.printChunk(p)
 	})
-	unread, isReadError := errors.AsType[*records.ReadError](err)
+	_, isReadError := errors.AsType[*records.ReadError](err)
+	isStopped := ctx.Err() != nil && (isReadError || errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
 	switch {
-	case errors.Is(err, errMaxReached) || (ctx.Err() != nil && (isReadError || errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))):
+	case isStopped && c.o.Exit && c.e.Ctx.Err() == nil: // by --wait
+		return c.findStall()
+	case isStopped || errors.Is(err, errMaxReached):
 		return nil
 	case isReadError && !c.o.Exit:
-		return nil // the client that follows begins at the same offsets, and waits for the partition or reports its error
-	case isReadError:
-		return session.WrapFailure(unread.Err, "cannot read %s-%d to its end", unread.Topic, unread.Partition)
+		// The client that follows begins at the same offsets, and waits for the partition or reports its error.
+		if errors.Is(err, records.ErrHeldBack) {
+			fmt.Fprintf(c.e.Stderr, "barnabas: warning: %s; waiting\n", session.EscapeControls(err.Error()))
+		}
+		return nil
+	}
+	return readFailure(err)
+}
+
+// readFailure turns a [records.ReadError] into a failure for the user. It returns other errors as they are.
+func readFailure(err error) error {
+	if unread, ok := errors.AsType[*records.ReadError](err); ok {
+		return session.WrapFailure(unread.Err, "cannot read %s", unread.Rest())
 	}
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/probe"
+	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -176,6 +177,8 @@ func (e *Env) reasonAndAdvice(err error) (why, do string) {
 		return err.Error(), ""
 	case errors.As(err, &code):
 		return describeErrorCode(code) + " (" + code.Message + ")", AdviceForCode(code)
+	case errors.Is(err, records.ErrHeldBack):
+		return err.Error(), "`barnabas cluster status` has the cause and the next step."
 	case errors.As(err, &dns) && !dns.IsTimeout:
 		return "the host name " + dns.Name + " is not known",
 			"If the broker advertises this name, set its advertised.listeners to an address that this machine can resolve."

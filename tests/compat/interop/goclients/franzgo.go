@@ -74,9 +74,10 @@ func (f franzGo) produce(topic, codec string, records []record, options map[stri
 func (f franzGo) consume(group string, topics []string, count int, timeout time.Duration, options map[string]string, put func(record)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	opts := f.options(kgo.ConsumeTopics(topics...),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxPartitionBytes(65536),
-		kgo.FetchMaxWait(200*time.Millisecond))
+	opts := f.options(kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	if options["fetch"] != "defaults" {
+		opts = append(opts, kgo.FetchMaxPartitionBytes(65536), kgo.FetchMaxWait(200*time.Millisecond))
+	}
 	if group != "" {
 		opts = append(opts, kgo.ConsumerGroup(group), kgo.DisableAutoCommit())
 	}

@@ -18,7 +18,7 @@ class Consuming {
         p.putAll(Adapter.security);
         p.put("enable.auto.commit", "false");
         p.put("auto.offset.reset", "earliest");
-        p.put("max.partition.fetch.bytes", "65536"); // several fetches
+        if (!options.containsKey("fetch")) p.put("max.partition.fetch.bytes", "65536"); // several fetches
         String deserializer = "org.apache.kafka.common.serialization.ByteArrayDeserializer";
         p.put("key.deserializer", deserializer);
         p.put("value.deserializer", deserializer);

@@ -26,11 +26,14 @@ def produce(topic, codec, records, options):
 
 def open_consumer(group, **more):
     return Consumer(dict(bootstrap, **{"group.id": group or "none", "enable.auto.commit": False,
-                                       "auto.offset.reset": "earliest", "fetch.wait.max.ms": 100}, **more))
+                                       "auto.offset.reset": "earliest", "fetch.wait.max.ms": 100, **more}))
 
 
 def consume(group, topics, count, timeout, options):
-    consumer = open_consumer(group, **({"group.protocol": options["protocol"]} if "protocol" in options else {}))
+    more = {"group.protocol": options["protocol"]} if "protocol" in options else {}
+    if "fetch" in options:
+        more["fetch.wait.max.ms"] = 500  # the default
+    consumer = open_consumer(group, **more)
     try:
         if group is None:
             known = consumer.list_topics(timeout=timeout).topics

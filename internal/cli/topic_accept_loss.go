@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+)
+
+// lossResult is the result of `topic accept-loss`.
+type lossResult struct {
+	*ops.LossPlan
+	Executed bool `json:"executed"`
+}
+
+func topicAcceptLossCommand() *command {
+	var execute bool
+	return &command{
+		name: "accept-loss", args: "TOPIC[:0,3]...", minArgs: 1, maxArgs: -1, summary: "Let readers pass damaged records of which no replica has a good copy",
+		detail: `
+Shows the offsets that are lost, and whether they may hold a transaction's marker or a tombstone. With --execute, all
+replicas give them up, which cannot be undone. A lost marker is written again; if its outcome is not known, it aborts.
+The command fails, and changes nothing, while a replica is down or a repair may still succeed. It needs Describe and
+DescribeConfigs on the cluster and on the topics, and for --execute Alter on the cluster and Delete on the topics.`,
+		complete: []string{"topic"},
+		flags:    func(f *cmdline.FlagSet) { f.Bool(&execute, "execute", 'x', executeUsage) },
+		run: func(e *env, specs []string) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error { return acceptLoss(ctx, a, specs, execute) })
+		},
+	}
+}
+
+func acceptLoss(ctx context.Context, a *admin, specs []string, execute bool) error {
+	partitions, err := planning.PartitionsOf(ctx, a.Admin, specs)
+	if err != nil {
+		return err
+	}
+	plan, err := a.Cluster().PlanLoss(ctx, partitions)
+	if err != nil {
+		return err
+	}
+	switch {
+	case len(plan.Obstacles) > 0:
+		err = &session.Failure{What: "nothing can be given up yet",
+			Advice: "Wait for the repair, and start the brokers that are down. If a broker is gone for good, remove its replicas first."}
+	case execute:
+		err = a.Cluster().AcceptLoss(ctx, plan)
+	case len(plan.Losses) > 0:
+		defer fmt.Fprintln(a.env.Stderr, "nothing was changed: add --execute to apply")
+	}
+	r := lossResult{plan, execute && err == nil}
+	return errors.Join(a.env.show(r, r.writeTo), err)
+}
+
+func (r lossResult) writeTo(w io.Writer) error {
+	for _, obstacle := range r.Obstacles {
+		fmt.Fprintln(w, session.EscapeControls(obstacle))
+	}
+	if len(r.Losses) == 0 {
+		_, err := fmt.Fprintln(w, "no records of these partitions are known to be lost")
+		return err
+	}
+	t := newTable("TOPIC", ">PARTITION", ">FIRST OFFSET", ">LAST OFFSET", "DAMAGED ON", "MARKER", "TOMBSTONE", "READERS")
+	possible := map[bool]string{true: "possible", false: "no"}
+	readers := map[bool]string{true: "pass", false: "stop"}
+	for _, l := range r.Losses {
+		t.addRow(l.Topic, formatNumber(l.Partition), formatNumber(l.From), formatNumber(l.To-1), incident.NameBrokers(l.Brokers),
+			possible[l.MayHoldMarker], possible[l.MayHoldTombstone], readers[l.Accepted])
+	}
+	if err := t.writeTo(w); err != nil {
+		return err
+	}
+	outcomes := map[string]string{"commit": "stays committed", "abort": "stays aborted", "unknown": "is ABORTED, because its outcome is not known"}
+	for _, l := range r.Losses {
+		for _, m := range l.Markers {
+			fmt.Fprintf(w, "%s-%d: the transaction of producer %d from offset %d gets a new marker, and %s\n",
+				l.Topic, l.Partition, m.ProducerID, m.FirstOffset, outcomes[m.Outcome])
+		}
+		if l.MayHoldTombstone {
+			fmt.Fprintf(w, "%s-%d is compacted: a key that offsets %d to %d have changed or deleted can have its older value again\n",
+				l.Topic, l.Partition, l.From, l.To-1)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,164 @@
+// Package damage shows operators the damaged records of a broker's replicas, and lets them give up those of which no replica has a good
+// copy. Package log finds the damage, and package replication repairs it. Any goroutine may call a [Service].
+package damage
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
+)
+
+// Service has the incidents, the metrics and the methods about damage. All fields are required.
+type Service struct {
+	NodeID   int32
+	Logs     *log.Manager
+	Replicas *replication.Manager
+	Now      func() time.Time // the clock of the logs
+	Logger   *slog.Logger
+}
+
+// Run returns at once, because the service has no background work.
+func (s *Service) Run(context.Context) {}
+
+// Register adds the methods of `barnabas topic accept-loss`.
+func (s *Service) Register(mux *adminapi.Mux) {
+	adminapi.HandlePaged(mux, adminapi.ListDamage, s.list)
+	adminapi.Handle(mux, adminapi.InspectLoss, s.inspect)
+	adminapi.Handle(mux, adminapi.AcceptLoss, s.accept)
+}
+
+// WriteMetrics writes how much is damaged now, and how much has been.
+func (s *Service) WriteMetrics(w *exposition.Writer, _ bool) {
+	var offsets int64
+	for _, d := range s.Logs.Damage() {
+		offsets += d.To - d.From
+	}
+	w.Gauge("barnabas_log_damaged_offsets", "Offsets that this broker's replicas cannot serve, because their records are damaged.", offsets)
+	w.Counter("barnabas_log_damaged_offsets_found_total", "Offsets that were found damaged since the start, including those that are repaired.",
+		s.Logs.DamageHistory().FoundOffsets)
+}
+
+var stateNames = map[replication.RepairState]string{
+	replication.Repairing:          adminapi.DamageIsRepairing,
+	replication.WaitingForReplicas: adminapi.DamageIsWaiting,
+	replication.NoGoodCopy:         adminapi.DamageIsLost,
+}
+
+// joinAdjacent joins adjacent ranges in one state. Each replica has found its damage in other pieces, and a tool must see that they
+// are the same offsets.
+func joinAdjacent(repairs []replication.Repair) (joined []replication.Repair) {
+	for _, r := range repairs {
+		if n := len(joined) - 1; n >= 0 && joined[n].Partition == r.Partition && joined[n].To == r.From && joined[n].State == r.State {
+			joined[n].To = r.To
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined
+}
+
+func (s *Service) list(_ context.Context, _ adminapi.Filter, topics adminapi.Topics) (all []adminapi.Damage, _ error) {
+	for _, r := range joinAdjacent(s.Replicas.Repairs()) {
+		l := s.Logs.Get(r.Partition)
+		if l != nil && slices.Contains(topics.Names, r.Partition.Topic) {
+			all = append(all, adminapi.Damage{DamagedPartition: nameOf(l), OffsetRange: metadata.OffsetRange{From: r.From, To: r.To},
+				State: stateNames[r.State], WaitingFor: r.WaitingFor, Problem: r.Problem})
+		}
+	}
+	return all, nil
+}
+
+func nameOf(l *log.Log) adminapi.DamagedPartition {
+	name := adminapi.DamagedPartition{Topic: l.Partition().Topic, Partition: l.Partition().Partition}
+	if id := l.TopicID(); !id.IsZero() {
+		name.TopicID = id.String()
+	}
+	return name
+}
+
+// lostRanges returns the log of a partition, and its damage of which no replica has a good copy.
+func (s *Service) lostRanges(name adminapi.DamagedPartition) (l *log.Log, lost []log.OffsetRange, _ error) {
+	if l = s.Logs.Get(protocol.TopicPartition{Topic: name.Topic, Partition: name.Partition}); l == nil || nameOf(l) != name {
+		return nil, nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "this broker has no such replica")
+	}
+	for _, r := range joinAdjacent(s.Replicas.RepairsOf(l)) {
+		if r.State == replication.NoGoodCopy {
+			lost = append(lost, log.OffsetRange{From: r.From, To: r.To})
+		}
+	}
+	return l, lost, nil
+}
+
+func (s *Service) inspect(_ context.Context, _ adminapi.Filter, name adminapi.DamagedPartition) (losses []adminapi.Loss, _ error) {
+	l, lost, err := s.lostRanges(name)
+	if err != nil {
+		return nil, err
+	}
+	inspected, err := l.InspectLosses(lost)
+	if errors.Is(err, log.ErrTooManyMarkers) {
+		return nil, protocol.Errorf(protocol.ErrInvalidTxnState, "%v; only the deletion of all records up to the damage lets readers go on", err)
+	} else if err != nil {
+		return nil, protocol.Errorf(protocol.ErrKafkaStorageError, "the records around the damage cannot be read: %v", err)
+	}
+	for _, r := range inspected {
+		loss := adminapi.Loss{DamagedPartition: name, OffsetRange: metadata.OffsetRange(r.OffsetRange), MayHoldMarker: r.MayHoldMarker,
+			MayHoldTombstone: l.Config().Compact}
+		for _, m := range r.Markers {
+			loss.Markers = append(loss.Markers, adminapi.LostMarker(m))
+		}
+		losses = append(losses, loss)
+	}
+	return losses, nil
+}
+
+var errNotLost = protocol.Errorf(protocol.ErrInvalidRequest, "these offsets are not known to be lost: some are intact, or another replica may have them")
+
+// accept does not trust the tool's plan: it gives up only offsets for which this broker's own repair has found no good copy.
+func (s *Service) accept(_ context.Context, _ adminapi.Filter, loss adminapi.Loss) (none adminapi.None, _ error) {
+	markers, err := checkMarkers(loss)
+	if err != nil {
+		return none, err
+	}
+	l, lost, err := s.lostRanges(loss.DamagedPartition)
+	if err != nil {
+		return none, err
+	}
+	if !slices.ContainsFunc(lost, func(r log.OffsetRange) bool { return r.From <= loss.From && loss.To <= r.To }) {
+		return none, errNotLost
+	}
+	err = l.GiveUp(log.OffsetRange(loss.OffsetRange), markers)
+	if errors.Is(err, log.ErrRepairOutdated) {
+		return none, errNotLost
+	} else if err != nil {
+		return none, protocol.Errorf(protocol.ErrKafkaStorageError, "%v", err)
+	}
+	s.Logger.Warn("an operator has given up damaged records, and readers now pass them", "partition", l.Partition(),
+		"firstOffset", loss.From, "lastOffset", loss.To-1, "markersWritten", len(markers))
+	return none, nil
+}
+
+// checkMarkers returns the markers of a request, or an error if the log could not store them.
+func checkMarkers(loss adminapi.Loss) (markers []log.LostMarker, _ error) {
+	if loss.From >= loss.To {
+		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "%d to %d is no range of offsets", loss.From, loss.To)
+	}
+	next := loss.From
+	for _, m := range loss.Markers {
+		isInOrder := next <= m.Offset && m.Offset < loss.To
+		hasOutcome := slices.Contains([]string{log.Committed, log.Aborted, log.UnknownOutcome}, m.Outcome)
+		if !isInOrder || !hasOutcome || m.ProducerID < 0 || m.ProducerEpoch < 0 {
+			return nil, protocol.Errorf(protocol.ErrInvalidRequest, "the marker for offset %d is invalid, or is out of order", m.Offset)
+		}
+		markers, next = append(markers, log.LostMarker(m)), m.Offset+1
+	}
+	return markers, nil
+}

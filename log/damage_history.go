@@ -1,0 +1,59 @@
+package log
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// maxEndedDamage limits [DamageHistory.Ended].
+const maxEndedDamage = 100
+
+// DamageHistory is what has happened to the damage of all logs since the start of the process. A repair can take less than a second,
+// so a caller that polls [Manager.Damage] would miss most damage, and the operator would not learn that a disk is failing.
+type DamageHistory struct {
+	FoundOffsets int64         // how many offsets were noted as damaged
+	Ended        []EndedDamage // the latest ones, oldest first
+}
+
+// EndedDamage is a range that is no longer damaged: it was repaired, truncated or given up.
+type EndedDamage struct {
+	Damage
+	Ended     time.Time
+	IsGivenUp bool // see [Log.AcceptLoss]
+}
+
+// DamageHistory returns a copy of the history. Any goroutine may call it.
+func (m *Manager) DamageHistory() DamageHistory {
+	r := &m.damageRecorder
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return DamageHistory{FoundOffsets: r.history.FoundOffsets, Ended: slices.Clone(r.history.Ended)}
+}
+
+type damageRecorder struct {
+	mu      sync.Mutex // a leaf lock
+	history DamageHistory
+}
+
+// record adds a change of one log's list to the history.
+func (r *damageRecorder) record(before, after damageList, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := &r.history
+	for _, d := range subtractDamage(after.Damaged, before.Damaged) {
+		h.FoundOffsets += d.To - d.From
+	}
+	for _, d := range subtractDamage(before.Damaged, after.Damaged) {
+		isGivenUp := slices.ContainsFunc(after.Accepted, func(a OffsetRange) bool { return a.From < d.To && d.From < a.To })
+		h.Ended = append(h.Ended, EndedDamage{Damage: d, Ended: now, IsGivenUp: isGivenUp})
+	}
+	h.Ended = slices.Delete(h.Ended, 0, max(0, len(h.Ended)-maxEndedDamage))
+}
+
+func subtractDamage(damage, removed []Damage) []Damage {
+	for _, d := range removed {
+		damage = withoutDamage(damage, OffsetRange{d.From, d.To})
+	}
+	return damage
+}
