@@ -174,7 +174,10 @@ func (l *Log) UnneededByFollower() (unneeded, deleted int64) {
 // ReadForFollower is [Log.ReadLocal] up to the log end offset. If the records at offset are only in the object store, it returns
 // OFFSET_MOVED_TO_TIERED_STORAGE.
 func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (FetchData, error) {
-	data, err := l.ReadLocal(offset, maxBytes, UpToLogEnd, minOneBatch)
+	// A follower rejects a bad batch, but cannot tell its leader. If the leader trusted the batch, it would send it again and again until
+	// that trust ends. So it verifies all that a follower gets while it catches up. In-sync followers read above the high watermark.
+	isCatchingUp := offset < l.HighWatermark()
+	data, err := l.readLocal(readRequest{offset: offset, maxBytes: int64(maxBytes), upTo: UpToLogEnd, minOneBatch: minOneBatch, trustsNothing: isCatchingUp})
 	if err != nil && offset < data.LogStartOffset && offset >= l.LogStartOffset() {
 		err = protocol.ErrOffsetMovedToTieredStorage
 	}
