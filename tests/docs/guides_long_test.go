@@ -67,7 +67,7 @@ func TestDamagePageRunsAsWritten(t *testing.T) {
 barnabas topic create orders --assignment 1:2 -c compression.type=uncompressed
 for value in one damaged three; do barnabas produce orders $value; done
 for host in kafka-1 kafka-2; do ssh $host systemctl stop barnabas; done
-sed -i s/damaged/dameged/ "$MACHINES"/*/data/*/orders-0/*.log
+sed -i s/damaged/dameged/ "$MACHINES"/*/*/*/orders-0/*.log
 for host in kafka-1 kafka-2; do ssh $host systemctl start barnabas; done
 barnabas cluster status --wait 2m --available
 if barnabas consume orders --from-beginning --exit --timeout 3s; then exit 1; fi

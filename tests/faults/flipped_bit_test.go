@@ -34,7 +34,7 @@ func payment(i int) []byte { return fmt.Appendf(nil, "payment %06d amount 1000 %
 // read all records as they were written, and the replicas must end up equal. The test logs how much longer that takes than the same read
 // of an intact topic.
 func flipBitsOnTheLeader(t *testing.T, options cluster.Options, clients ...string) {
-	c := startWithFlippedBits(t, options, []int{0}, clients...)
+	c := startWithFlippedBits(t, options, clients...)
 	topics := map[string]int{}
 	for _, name := range clients {
 		client := openPeer(t, c, name)
@@ -51,17 +51,22 @@ func flipBitsOnTheLeader(t *testing.T, options cluster.Options, clients ...strin
 	must(t, c.CompareReplicas(topics))
 }
 
-// startWithFlippedBits starts three brokers, fills the topics and intactTopic, and flips a bit of each of the topics on some brokers, which
-// are given by their indexes. The first broker leads all topics.
-func startWithFlippedBits(t *testing.T, options cluster.Options, damaged []int, topics ...string) *cluster.Cluster {
+// startWithFlippedBits starts three brokers, fills the topics and intactTopic, and flips a bit of each of the topics on broker 1,
+// which leads them.
+func startWithFlippedBits(t *testing.T, options cluster.Options, topics ...string) *cluster.Cluster {
 	options.Brokers = 3
 	options.Config = map[string]string{"barnabas.log.check.bytes.per.second": "0"} // the consumer is to find the damage
 	c := cluster.Start(t, options)
 	producer, err := kgo.NewClient(c.ClientOptions("payments", kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(12<<10))...)
 	must(t, err)
 	defer producer.Close()
+	creator := c.Nodes()[0]
+	if c.ZooKeeper { // only the controller creates topics there, if it is Apache Kafka
+		creator, err = c.Controller()
+		must(t, err)
+	}
 	for _, topic := range append([]string{intactTopic}, topics...) {
-		must(t, c.Nodes()[0].CreateTopic(topic, c.Nodes()))
+		must(t, creator.CreateTopic(topic, c.Nodes()))
 		var records []*kgo.Record
 		for i := range paymentCount {
 			records = append(records, &kgo.Record{Topic: topic, Value: payment(i)})
@@ -69,17 +74,15 @@ func startWithFlippedBits(t *testing.T, options cluster.Options, damaged []int, 
 		must(t, producer.ProduceSync(t.Context(), records...).FirstErr())
 	}
 	// A broker trusts what it has written in the last minutes, so the bit changes while it is stopped.
-	for _, i := range damaged {
-		n := c.Nodes()[i]
-		must(t, c.WaitForReplicas())
-		must(t, n.Stop(cluster.WaitTimeout))
-		for _, topic := range topics {
-			path, segment := firstSegment(t, n, topic)
-			segment[bytes.Index(segment, payment(flippedPayment))+len("payment 000700 amount ")] ^= 8
-			must(t, os.WriteFile(path, segment, 0o600))
-		}
-		must(t, n.Start())
+	leader := c.Nodes()[0]
+	must(t, c.WaitForReplicas())
+	must(t, leader.Stop(cluster.WaitTimeout))
+	for _, topic := range topics {
+		path, segment := firstSegment(t, leader, topic)
+		segment[bytes.Index(segment, payment(flippedPayment))+len("payment 000700 amount ")] ^= 8
+		must(t, os.WriteFile(path, segment, 0o600))
 	}
+	must(t, leader.Start())
 	must(t, c.WaitForReplicas())
 	must(t, c.ReturnLeaderships())
 	return c
