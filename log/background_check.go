@@ -109,6 +109,7 @@ func (c *backgroundCheck) step(budget int64) (counted int64) {
 		}
 		if c.endOffset == 0 {
 			c.endOffset = l.LogEndOffset()
+			_, _ = l.collectAborted(*l.segments.Load(), math.MaxInt64, math.MaxInt64) // rebuilds damaged indexes; readers get any error
 		}
 		c.offset = max(c.offset, l.LocalStartOffset())
 		if c.offset >= c.endOffset || l.Err() != nil {
@@ -217,7 +218,7 @@ func isSameFile(a, b File) bool {
 func (m *Manager) recheckDamage() {
 	for _, l := range m.currentLogs() {
 		for _, d := range l.Damage() {
-			if l.isIntactAgain(d) && l.clearDamage(d.From, d.To) == nil {
+			if l.isIntactAgain(d) && l.expireTxnIndexes(d) == nil && l.clearDamage(d.From, d.To) == nil {
 				m.opts.Logger.Info("damaged records are intact again", "partition", l.partition, "firstOffset", d.From, "lastOffset", d.To-1)
 			}
 		}

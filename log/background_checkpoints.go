@@ -114,7 +114,7 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 			}
 			if c == d.recoveryPoints {
 				entries = l.storedBounds().appendEntries(entries, tp, (*l.segments.Load())[0].baseOffset)
-				entries = l.appendDenseEntry(entries)
+				entries = l.appendTxnChecksums(l.appendDenseEntry(entries))
 			}
 		}
 	}

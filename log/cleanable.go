@@ -25,18 +25,6 @@ func (l *Log) CleanableSegments() []CleanableSegment {
 	return cleanable
 }
 
-// AbortedTxnsIn returns the aborted transactions that overlap the offset range [from, to).
-func (l *Log) AbortedTxnsIn(from, to int64) ([]AbortedTxn, error) {
-	for {
-		seen := l.captureReaderView()
-		segments := *seen.segments
-		txns, err := l.collectAborted(segments[max(0, segments.floor(from)):], from, to)
-		if err == nil || !l.changedSince(seen, err) {
-			return txns, err
-		}
-	}
-}
-
 // LastRecordsOfProducers returns what compaction must keep of each active producer.
 func (l *Log) LastRecordsOfProducers() map[int64]LastRecord {
 	l.mu.Lock()

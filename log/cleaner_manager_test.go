@@ -66,6 +66,9 @@ func testManagerCompacts(t *testing.T, fsys fs.FS, r goldenRound, modified map[s
 			}
 		}
 	}
+	// Apache Kafka would have dropped the checksums of the indexes that were just replaced.
+	recoveryPoint := []checkpoint.PartitionOffset{{Partition: tp, Offset: r.values["leo"]}}
+	noError(t, checkpoint.NewFile(OS{}, filepath.Join(dir, RecoveryPointCheckpointName)).Write(recoveryPoint))
 	m = open()
 	l := m.Get(tp)
 	if l == nil {

@@ -66,8 +66,9 @@ func (p *cleanerPass) verifyingVisitor(segment CleanableSegment, visit batchVisi
 	}
 }
 
-// verifyAbortedTxns compares the transaction indexes, which have no checksum, with the markers in the log. The rest of the pass
-// uses the verified entries, not the files. It reads no batch of a log without aborted transactions.
+// verifyAbortedTxns compares the transaction indexes with the markers in the log, because an index may have been wrong before it got its
+// checksum. The rest of the pass uses the verified entries, not the files.
+// It reads no batch of a log without aborted transactions.
 func (p *cleanerPass) verifyAbortedTxns() error {
 	start := p.log.CleanableSegments()[0].BaseOffset()
 	aborted, err := p.log.AbortedTxnsIn(start, math.MaxInt64)

@@ -33,7 +33,7 @@ type Damage struct {
 	// IsMissing says that the batches are gone and have left no bad bytes, as when a segment's file was removed. In a compacted log,
 	// only this entry distinguishes such a loss from a gap that compaction has left.
 	IsMissing bool `json:"missing,omitempty"`
-	// MayLackAborts says that a start has rebuilt the transaction index without these batches. See [Log.InspectLosses].
+	// MayLackAborts says that the transaction index was rebuilt without these batches. See undecided_txns.go and [Log.InspectLosses].
 	MayLackAborts bool `json:"mayLackAborts,omitempty"`
 }
 

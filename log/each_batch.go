@@ -16,8 +16,13 @@ const eachBatchReadSize = 512 << 10
 // for data that the broker needs completely, like the state of a coordinator. It verifies and opens the batches, and stops at
 // damage with a [DamageError]. The batch is valid until fn returns.
 func (l *Log) EachBatch(from int64, fn func(batch []byte) error) error {
+	return l.eachBatch(from, l.LogEndOffset(), (*Region).AppendOpened, fn)
+}
+
+// eachBatch is [Log.EachBatch] up to the offset stop. load appends the bytes of a region to a buffer.
+func (l *Log) eachBatch(from, stop int64, load func(*Region, []byte) ([]byte, error), fn func(batch []byte) error) error {
 	var buf []byte
-	for stop := l.LogEndOffset(); from < stop; {
+	for from < stop {
 		data, err := l.ReadVerified(max(from, l.LocalStartOffset()), eachBatchReadSize, UpToLogEnd)
 		if outside, ok := errors.AsType[*OffsetOutOfRangeError](err); ok {
 			if outside.Asked > outside.End {
@@ -28,7 +33,7 @@ func (l *Log) EachBatch(from int64, fn func(batch []byte) error) error {
 		if err != nil || data.Region.Size() == 0 {
 			return err
 		}
-		buf, err = data.Region.AppendOpened(buf[:0])
+		buf, err = load(&data.Region, buf[:0])
 		data.Region.Release()
 		if err != nil {
 			return err

@@ -78,6 +78,7 @@ type logLoad struct {
 	txnsFrom int64
 	// The base offsets of the files that end in damagedTxnIndexSuffix.
 	damagedTxnIndexes []int64
+	txnChecksums      txnChecksums // from the checkpoint
 }
 
 // run reads the directory, repairs what a crash or an interrupted compaction has left, and makes the log ready.
@@ -395,10 +396,14 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	r.epochs.TruncateFromEnd(end)
 	r.epochs.TruncateFromStart(start)
 	l.epochs.Store(r.epochs)
-	if err := l.doubtAbortsFrom(slices.Min(append([]int64{r.txnsFrom}, r.damagedTxnIndexes...))); err != nil {
+	if err := r.loadProducers(end); err != nil {
 		return err
 	}
-	if err := r.loadProducers(end); err != nil {
+	// This follows the replay of the producers, which can find further damage.
+	if err := l.doubtAbortsIn(slices.Min(append([]int64{r.txnsFrom}, r.damagedTxnIndexes...)), end); err != nil {
+		return err
+	}
+	if err := r.checkTxnIndexes(); err != nil {
 		return err
 	}
 	if err := r.rewriteAfterFailedSync(); err != nil {

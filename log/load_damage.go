@@ -121,7 +121,7 @@ func (r *logLoad) settleSegmentEnd(i int, rec *segmentRecovery) error {
 func (r *logLoad) isGapLoss(s *segment, end, next int64) bool {
 	mayLackWrites := r.lostMemory || r.failed
 	switch {
-	case r.hasOrphanIn(end, next):
+	case r.hasOrphanIn(end, next), r.clean && r.txnChecksums.hasBetween(end-1, next):
 		return true
 	case r.gapsBelow >= 0:
 		// A truncation lowers gapsBelow and the recovery point before it removes the later segments, so a kill can leave their gaps
@@ -145,7 +145,13 @@ func (r *logLoad) hasOrphanIn(from, to int64) bool {
 
 // mayLackBatches reports whether the list of files alone suggests a loss between the beginning of segment s and the next segment. A start
 // does not open the other old segments, so a gap behind them is found by the first reader or by the background check.
+// That would be too late for a missing segment with aborts, because readers get the aborted records before they reach the gap.
 func (r *logLoad) mayLackBatches(s *segment, next int64) bool {
+	if r.txnChecksums.hasBetween(s.baseOffset, next) { // after a crash, compaction may have merged that segment into s
+		if end, err := r.log.endOfSegment(s); err != nil || (end < next && r.isGapLoss(s, end, next)) {
+			return true
+		}
+	}
 	return r.hasOrphanIn(s.baseOffset, next) || (s.size.Load() == 0 && r.gapsBelow >= 0 && next > r.gapsAllowedBelow())
 }
 

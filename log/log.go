@@ -201,7 +201,9 @@ type Log struct {
 	damage           atomic.Pointer[damageList] // nil while the log has no damage and no accepted loss; see damage.go
 	damageMu         sync.Mutex                 // held while damage is changed and stored; no other lock is taken under it
 	repairMu         sync.Mutex                 // held by a repair, and while damage is given up; it is taken before mu
-	isDamageUnstored bool                       // the last change of damage is not on the disk; guarded by damageMu
+	txnReplayMu      sync.Mutex                 // held by a reader that replays transactions, see Log.replayTxns; it is taken before mu
+	undecided        atomic.Pointer[undecidedTxns]
+	isDamageUnstored bool // the last change of damage is not on the disk; guarded by damageMu
 
 	openMu  sync.Mutex // held while a segment's file is opened
 	flushMu sync.Mutex // held while the log is flushed: one flush at a time

@@ -155,22 +155,22 @@ func abortOffsetOf(aborted []AbortedTxn, producerID, batch int64) int64 {
 func (l *Log) doubtsOf(lost OffsetRange) (doubts lossDoubts) {
 	for _, d := range l.Damage() {
 		if d.From < lost.To && lost.From < d.To {
-			doubts.index = doubts.index || d.IsMissing || d.MayLackAborts
+			doubts.index = doubts.index || d.mayLackAborts()
 			doubts.producers = doubts.producers || !d.Found.After(l.manager.runningSince)
 		}
 	}
 	return doubts
 }
 
-// doubtAbortsFrom notes that a start rebuilds the transaction indexes from an offset on. It cannot read the markers in damaged batches.
-func (l *Log) doubtAbortsFrom(offset int64) error {
+// doubtAbortsIn notes that the transaction indexes of the offsets [from, to) are rebuilt. The markers in damaged batches cannot be read.
+func (l *Log) doubtAbortsIn(from, to int64) error {
 	if l.damage.Load() == nil {
 		return nil
 	}
 	return l.changeDamage(func(list damageList) damageList {
 		list.Damaged = slices.Clone(list.Damaged)
 		for i, d := range list.Damaged {
-			list.Damaged[i].MayLackAborts = d.MayLackAborts || d.To > offset
+			list.Damaged[i].MayLackAborts = d.MayLackAborts || (d.To > from && d.From < to)
 		}
 		return list
 	})

@@ -28,6 +28,7 @@ type dirLoad struct {
 
 	recoveryPoints map[protocol.TopicPartition]int64
 	own            map[protocol.TopicPartition]int64 // this program's own entries among the recovery points; nil if unknown
+	txnChecksums   map[protocol.TopicPartition]txnChecksums
 	logStarts      map[protocol.TopicPartition]int64
 	highWatermarks map[protocol.TopicPartition]int64
 	leaderAcks     map[protocol.TopicPartition]int64 // this program's own entries among the high watermarks
@@ -216,6 +217,7 @@ func (r *dirLoad) readDirStateFiles() error {
 	}
 	if isOurs {
 		r.own = extractOwnEntries(r.recoveryPoints)
+		r.txnChecksums = parseTxnChecksums(r.own)
 	}
 	if r.logStarts, isOurs = r.readCheckpoint(d.logStarts.File); !isOurs && d.journal.hasLogStarts() {
 		r.logStarts, _ = r.readCheckpoint(d.journal.logStarts())
@@ -299,6 +301,9 @@ func (r *dirLoad) loadOne(name string) {
 		load.denseFrom, load.hasDenseFrom = r.own[withPrefix(densePrefix, tp)]
 		_, load.hasRecoveryPoint = r.recoveryPoints[tp]
 		load.keepsEnd = suffix == ""
+		if suffix == "" {
+			load.txnChecksums = r.txnChecksums[tp]
+		}
 		if suffix != "" && !r.clean {
 			load.recoveryPoint, load.hasRecoveryPoint = 0, true // it may be that of a later copy, if this one could not be deleted
 		} else if n, ok := r.notes[tp]; ok && suffix == "" {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"math"
 	"os"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 )
 
 // ReadLocal returns whole batches, starting with the one that contains offset. It returns at most about maxBytes, and stops at
@@ -127,6 +129,15 @@ func (l *Log) read(q readRequest) (FetchData, error) {
 	// Read up to the next range that is damaged or given up. If there is no batch before it, fail or go on behind it.
 	for list := l.damage.Load(); q.offset < limit; {
 		barrier, damage := list.firstFrom(q.offset)
+		if upTo == UpToLastStable {
+			first, cause, err := l.firstUndecided(list, q.offset)
+			if err != nil {
+				return data, err
+			}
+			if first < barrier.From {
+				barrier.From, damage = first, cause
+			}
+		}
 		r := segmentRead{readRequest: q, log: l, limit: min(limit, barrier.From)}
 		r.trustsNothing = q.trustsNothing || barrier.From < limit
 		i, err := r.runOnSegments(segments, end, activeSize)
@@ -137,7 +148,11 @@ func (l *Log) read(q readRequest) (FetchData, error) {
 			if upTo == UpToLastStable {
 				// A transaction whose abort marker was given up must not be listed behind that marker. The consumer would never see the
 				// marker, and would skip the producer's later records too. So the search begins at q.offset.
-				if data.AbortedTransactions, err = l.abortedBetween(segments, i, q.offset, r.nextOffset); err != nil {
+				data.AbortedTransactions, err = l.abortedBetween(segments, i, q.offset, r.nextOffset)
+				if err == nil && l.damage.Load() != list {
+					err = errSegmentGone // an index may have been rebuilt without batches that the old list has as intact
+				}
+				if err != nil {
 					r.region.Release()
 					return data, err
 				}
@@ -430,6 +445,8 @@ func (l *Log) abortedBetween(segments segmentList, place int, first, end int64) 
 
 // collectAborted searches the transaction indexes of segments for aborted transactions that overlap the offsets [first, end). A
 // transaction is listed in the segment of its abort marker, so the search can continue in segments after end.
+//
+// It rebuilds a damaged index, so the caller must not hold l.mu. It knows nothing of undecided transactions, see [Log.AbortedTxnsIn].
 func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedTxn, error) {
 	var txns []AbortedTxn
 	for _, s := range segments {
@@ -437,19 +454,26 @@ func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedT
 		if x == nil {
 			continue
 		}
-		var done bool
-		var err error
-		txns, done, err = x.CollectAbortedTxns(txns, first, end)
+		more, done, err := x.CollectAbortedTxns(txns, first, end)
+		if errors.Is(err, index.ErrCorruptTxnIndex) {
+			if err = l.rebuildTxnIndex(s, x); err == nil {
+				x = s.txnIndex.Load()
+				more, done, err = x.CollectAbortedTxns(txns, first, end)
+			}
+		}
 		if s.gone.Load() || s.txnIndex.Load() != x {
 			// The segment or its index was deleted or replaced. The file just read may be the index of its compacted replacement, which
 			// omits the transactions that compaction removed.
 			return nil, errSegmentGone
 		}
 		if l.closed.Load() {
-			// The log's directory may have been renamed. The index file would then be missing and appear to be empty.
+			// The log's directory may have been renamed. The index file would then be missing.
 			return nil, ErrClosed
 		}
-		if err != nil || done {
+		if errors.Is(err, index.ErrCorruptTxnIndex) {
+			return nil, &StorageError{Dir: l.DataDir(), Op: "rebuild a transaction index", Err: err, Temporary: true}
+		}
+		if txns = more; err != nil || done {
 			return txns, err
 		}
 	}

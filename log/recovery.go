@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
@@ -505,30 +506,46 @@ func (l *Log) replayProducers(p *producer.StateManager, segments segmentList, fr
 	})
 }
 
-// missingTxnAppender appends aborted transactions to a transaction index, skipping those that it already contains.
+// missingTxnAppender appends aborted transactions to a transaction index, and compares those that it already contains. After a crash,
+// the newest entries have no stored checksum, so nothing else would notice their damage.
 type missingTxnAppender struct {
-	to    txnAppender
-	known bool
-	last  int64
+	to     txnAppender
+	known  bool
+	listed []AbortedTxn
+	last   int64
 }
 
 // AppendAbortedTxn implements [AbortedTxnAppender].
-func (a *missingTxnAppender) AppendAbortedTxn(t AbortedTxn) error {
+func (a *missingTxnAppender) AppendAbortedTxn(t AbortedTxn) (err error) {
+	x := a.to.segment.txnIndex.Load()
 	if !a.known {
 		a.known, a.last = true, -1
-		if x := a.to.segment.txnIndex.Load(); x != nil {
-			all, err := x.All()
-			if err != nil {
-				return err
-			}
-			if n := len(all); n > 0 {
-				a.last = all[n-1].LastOffset
-			}
+		if x != nil {
+			a.listed, err = x.All()
 		}
+		if errors.Is(err, index.ErrCorruptTxnIndex) {
+			x.MarkCorrupt() // its next reader rebuilds it
+		} else if err != nil {
+			return err
+		} else if n := len(a.listed); n > 0 {
+			a.last = a.listed[n-1].LastOffset
+		}
+	}
+	// A replay that has passed a hole or compacted batches knows less than the index.
+	isComparable := a.to.log.damage.Load() == nil && t.LastOffset >= a.to.log.denseOffset()
+	if t.LastOffset <= a.last && isComparable && !isListed(a.listed, t) {
+		x.MarkCorrupt()
 	}
 	if t.LastOffset <= a.last {
 		return nil
 	}
 	a.last = t.LastOffset
 	return a.to.AppendAbortedTxn(t)
+}
+
+// isListed reports whether the entries of a transaction index have t. A last stable offset that is too low is harmless.
+func isListed(entries []AbortedTxn, t AbortedTxn) bool {
+	i, found := slices.BinarySearchFunc(entries, t.LastOffset, func(e AbortedTxn, marker int64) int { return cmp.Compare(e.LastOffset, marker) })
+	return found && entries[i].ProducerID == t.ProducerID && entries[i].FirstOffset == t.FirstOffset &&
+		min(entries[i].LastStableOffset, t.LastOffset+1) <= t.LastStableOffset
 }

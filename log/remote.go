@@ -392,12 +392,11 @@ func (l *Log) hasOtherEpochAt(offset int64, epoch int32) (bool, error) {
 
 // AbortedTxns returns the aborted transactions that overlap the offset range [first, end). end must not be above the last stable offset.
 func (l *Log) AbortedTxns(first, end int64) ([]AbortedTxn, error) {
-	segments := *l.segments.Load()
-	i := segments.floor(first)
-	if i < 0 {
+	txns, err := l.AbortedTxnsIn(first, end)
+	if l.segments.Load().floor(first) < 0 { // checked last, because retention can remove a segment at any time
 		return nil, fmt.Errorf("%w: offset %d of %v", protocol.ErrOffsetOutOfRange, first, l.partition)
 	}
-	return l.collectAborted(segments[i:], first, end)
+	return txns, err
 }
 
 // SegmentAround returns the base offsets of the segment that holds offset and of the next segment. If there is no next segment, next is

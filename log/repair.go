@@ -42,6 +42,12 @@ func (l *Log) Repair(damaged OffsetRange, read CopyReader) error {
 	l.repairMu.Lock()
 	defer l.repairMu.Unlock()
 	defer l.manager.pauseCleaning(l.partition)()
+	// The repair keeps the entries of the transaction indexes, so a damaged index is rebuilt first.
+	if _, err := l.collectAborted(*l.segments.Load(), math.MaxInt64, math.MaxInt64); errors.Is(err, errSegmentGone) {
+		return ErrRepairOutdated
+	} else if err != nil {
+		return err
+	}
 	for wanted := damaged; ; {
 		r, err := l.newReplacement(wanted, read)
 		if err != nil {
@@ -84,7 +90,7 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 	// A start reads the end of a log to rebuild the producer state, and had to do so without the damaged batches. If there are no bad
 	// bytes, an earlier attempt may have installed other batches and then failed.
 	mayMislead := !isOriginal || !cuts[0].hasBadBytes || slices.ContainsFunc(l.Damage(), func(d Damage) bool {
-		return d.From < r.to && d.To > r.from && !d.Found.After(l.manager.runningSince)
+		return d.From < r.to && d.To > r.from && (d.MayLackAborts || !d.Found.After(l.manager.runningSince))
 	})
 	if isOriginal && r.isInTimeIndex(cuts[0].segment) {
 		err = r.overwrite(cuts[0])

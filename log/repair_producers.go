@@ -6,9 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
-	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -273,12 +271,5 @@ func (p *producerReplay) correctTxnIndexLocked(s *segment, from int64) error {
 	if slices.Equal(entries, listed) {
 		return nil
 	}
-	var content []byte
-	for _, t := range entries {
-		content = index.AppendAbortedTxn(content, t)
-	}
-	path := s.path(l.Dir(), txnIndexSuffix)
-	// The old index would read the new file only up to the old size. So it is replaced first, and a reader that has used it reads again.
-	s.txnIndex.Store(index.OpenTxn(l.fs(), path))
-	return vfs.ReplaceFile(l.fs(), path, content)
+	return l.replaceTxnIndexLocked(s, entries)
 }

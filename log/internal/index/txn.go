@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"sync"
@@ -47,7 +49,7 @@ func AppendAbortedTxn(dst []byte, t AbortedTxn) []byte {
 // parseAbortedTxn parses the entry at the start of b. b must hold a whole entry.
 func parseAbortedTxn(b []byte) (AbortedTxn, error) {
 	be := binary.BigEndian
-	if v := int16(be.Uint16(b)); v > abortedTxnVersion {
+	if v := int16(be.Uint16(b)); v != abortedTxnVersion {
 		return AbortedTxn{}, fmt.Errorf("%w: version %d is unknown", ErrCorruptTxnIndex, v)
 	}
 	return AbortedTxn{
@@ -78,20 +80,100 @@ func ParseTxns(b []byte) ([]AbortedTxn, error) {
 //
 // The file is opened for each use, because aborts are rare and a frequently read index stays in the page cache. Any
 // goroutine may read entries. The methods that modify the index must be called with the log's lock held.
+//
+// The format has no checksum, so a Txn remembers what it has first read and then written. If the file differs from that, a read
+// fails with [ErrCorruptTxnIndex] before it returns a wrong entry. Appends and truncations still succeed.
 type Txn struct {
 	fs vfs.FS
 
-	mu         sync.Mutex // guards the fields below; they are changed only with the log's lock held too
-	path       string
-	size       int64        // bytes of entries in the file; -1 until the file has been read
-	lastOffset int64        // LastOffset of the newest entry in the file, or -1
-	pending    []AbortedTxn // entries that are not in the file yet, see [Txn.AddPending]
+	mu      sync.Mutex // guards the fields below; they are changed only with the log's lock held too
+	path    string
+	file    txnFile
+	pending []AbortedTxn // entries that are not in the file yet, see [Txn.AddPending]
+}
+
+// txnBlockSize is how many bytes of a transaction index are read and verified at once.
+const txnBlockSize = 60 * AbortedTxnSize
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// txnFile says what the file of a transaction index should contain.
+type txnFile struct {
+	size       int64    // bytes of entries in the file; -1 until the file has been read
+	lastOffset int64    // LastOffset of the newest entry in the file, or -1
+	sum        uint32   // CRC-32C of all entries
+	blockSums  []uint32 // the value of sum at the end of each full block; only appended to, so readers can share it
+	isCorrupt  bool     // the right contents are unknown, and all reads fail
+}
+
+// add notes one more entry, and returns its bytes.
+func (f *txnFile) add(t AbortedTxn) []byte {
+	entry := AppendAbortedTxn(nil, t)
+	f.size, f.lastOffset, f.sum = f.size+AbortedTxnSize, t.LastOffset, crc32.Update(f.sum, castagnoli, entry)
+	if f.size%txnBlockSize == 0 {
+		f.blockSums = append(f.blockSums, f.sum)
+	}
+	return entry
+}
+
+// sumAt returns the checksum of the bytes before position, which is the end of a block or of the file.
+func (f *txnFile) sumAt(position int64) uint32 {
+	if position == f.size {
+		return f.sum
+	}
+	return f.blockSums[position/txnBlockSize-1]
+}
+
+// checksum has the number of entries in its upper half, and their CRC in the lower.
+func (f *txnFile) checksum() int64 {
+	if f.isCorrupt {
+		return math.MaxInt64 // no file has that many entries
+	}
+	return max(f.size, 0)/AbortedTxnSize<<32 | int64(f.sum)
 }
 
 // OpenTxn returns the index stored at path. It does no I/O, and the file need not exist.
 func OpenTxn(fsys vfs.FS, path string) *Txn {
-	return &Txn{fs: fsys, path: path, size: -1, lastOffset: -1}
+	return &Txn{fs: fsys, path: path, file: txnFile{size: -1, lastOffset: -1}}
 }
+
+// NewTxn returns an index with the given entries, and the content that the caller must store at path.
+func NewTxn(fsys vfs.FS, path string, entries []AbortedTxn) (_ *Txn, content []byte) {
+	x := &Txn{fs: fsys, path: path, file: txnFile{lastOffset: -1}}
+	for _, t := range entries {
+		content = append(content, x.file.add(t)...)
+	}
+	return x, content
+}
+
+// Checksum returns a value for [Txn.Expect] that describes the entries in the file. It is 0 if there are none.
+func (x *Txn) Checksum() int64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.file.checksum()
+}
+
+// Expect marks the index as corrupt unless it begins with the entries that it had when [Txn.Checksum] returned checksum.
+func (x *Txn) Expect(checksum int64) error {
+	if err := x.loadEndIfUnknown(); err != nil || x.file.checksum() == checksum {
+		return err
+	}
+	var prefix txnFile
+	err := x.eachInFile(x.path, x.file, func(t AbortedTxn) bool {
+		prefix.add(t)
+		return prefix.checksum() != checksum
+	})
+	if err != nil && !errors.Is(err, ErrCorruptTxnIndex) {
+		return err
+	}
+	if prefix.checksum() != checksum {
+		x.MarkCorrupt()
+	}
+	return nil
+}
+
+// MarkCorrupt makes all later reads fail with [ErrCorruptTxnIndex].
+func (x *Txn) MarkCorrupt() { x.setFile(txnFile{lastOffset: -1, isCorrupt: true}) }
 
 // Path returns the path of the file, which need not exist.
 func (x *Txn) Path() string {
@@ -110,10 +192,10 @@ func (x *Txn) SetPath(path string) {
 // each calls fn for the entries in order until it returns false.
 func (x *Txn) each(fn func(AbortedTxn) bool) error {
 	x.mu.Lock()
-	path, size, pending := x.path, x.size, x.pending
+	path, file, pending := x.path, x.file, x.pending
 	x.mu.Unlock()
 	last, goOn := int64(-1), true
-	err := x.eachInFile(path, size, func(t AbortedTxn) bool {
+	err := x.eachInFile(path, file, func(t AbortedTxn) bool {
 		last, goOn = t.LastOffset, fn(t)
 		return goOn
 	})
@@ -125,21 +207,29 @@ func (x *Txn) each(fn func(AbortedTxn) bool) error {
 	return err
 }
 
-// eachInFile calls fn for each entry in the first size bytes of the file, until fn returns false. A negative size means
-// the whole file. A missing file has no entries, and an incomplete entry at the end is ignored.
-func (x *Txn) eachInFile(path string, size int64, fn func(AbortedTxn) bool) error {
+// eachInFile calls fn for each entry of the file that want describes, until fn returns false. If the file has not been read before,
+// nothing is verified: a missing file has no entries, and an incomplete entry at the end is ignored.
+func (x *Txn) eachInFile(path string, want txnFile, fn func(AbortedTxn) bool) error {
+	corrupt := func(why string) error { return fmt.Errorf("%w: %s %s", ErrCorruptTxnIndex, path, why) }
+	if want.isCorrupt {
+		return corrupt("does not have the entries that were written")
+	}
+	size := want.size
 	if size == 0 {
 		return nil
 	}
 	f, err := x.fs.OpenFile(path, os.O_RDONLY, 0)
-	if errors.Is(err, os.ErrNotExist) {
+	switch isMissing := errors.Is(err, os.ErrNotExist); {
+	case isMissing && size > 0:
+		return corrupt("is missing")
+	case isMissing:
 		return nil
-	}
-	if err != nil {
+	case err != nil:
 		return fmt.Errorf("read transaction index: %w", err)
 	}
 	defer f.Close() //nolint:errcheck // read only
-	b := make([]byte, 60*AbortedTxnSize)
+	b := make([]byte, txnBlockSize)
+	var sum uint32
 	for position := int64(0); ; {
 		if size >= 0 {
 			b = b[:min(int64(len(b)), size-position)]
@@ -147,6 +237,10 @@ func (x *Txn) eachInFile(path string, size int64, fn func(AbortedTxn) bool) erro
 		n, err := f.ReadAt(b, position)
 		if err != nil && err != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			return fmt.Errorf("read transaction index: %w", err)
+		}
+		sum = crc32.Update(sum, castagnoli, b[:n])
+		if size >= 0 && (n < len(b) || sum != want.sumAt(position+int64(n))) {
+			return corrupt("is short or has changed")
 		}
 		whole := n - n%AbortedTxnSize
 		for entry := range slices.Chunk(b[:whole], AbortedTxnSize) {
@@ -199,42 +293,43 @@ func (x *Txn) FlushPending() error {
 
 // write adds an entry to the file.
 func (x *Txn) write(t AbortedTxn) error {
-	if err := x.loadEndIfUnknown(); err != nil {
-		return err
+	if err := x.loadEndIfUnknown(); err != nil || x.file.isCorrupt {
+		return err // the rebuild of a corrupt index finds the marker
 	}
-	if t.LastOffset <= x.lastOffset {
-		return fmt.Errorf("append to transaction index %s: last offset %d is not above %d", x.path, t.LastOffset, x.lastOffset)
+	if t.LastOffset <= x.file.lastOffset {
+		return fmt.Errorf("append to transaction index %s: last offset %d is not above %d", x.path, t.LastOffset, x.file.lastOffset)
 	}
 	f, err := x.fs.OpenFile(x.path, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
 		return fmt.Errorf("append to transaction index: %w", err)
 	}
-	_, err = f.WriteAt(AppendAbortedTxn(nil, t), x.size)
+	file := x.file
+	_, err = f.WriteAt(file.add(t), x.file.size)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("append to transaction index: %w", err)
 	}
-	x.setEnd(x.size+AbortedTxnSize, t.LastOffset)
+	x.setFile(file)
 	return nil
 }
 
-func (x *Txn) setEnd(size, lastOffset int64) {
+func (x *Txn) setFile(file txnFile) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.size, x.lastOffset = size, lastOffset
+	x.file = file
 }
 
-// loadEndIfUnknown reads the file to find its size and last offset, unless they are already known.
+// loadEndIfUnknown reads the file to find its size, last offset and checksums, unless they are already known.
 func (x *Txn) loadEndIfUnknown() error {
-	if x.size >= 0 {
+	if x.file.size >= 0 {
 		return nil
 	}
-	size, lastOffset := int64(0), int64(-1)
-	err := x.eachInFile(x.path, -1, func(t AbortedTxn) bool {
-		size, lastOffset = size+AbortedTxnSize, t.LastOffset
+	file := txnFile{lastOffset: -1}
+	err := x.eachInFile(x.path, x.file, func(t AbortedTxn) bool {
+		file.add(t)
 		return true
 	})
 	if err == nil {
-		x.setEnd(size, lastOffset)
+		x.setFile(file)
 	}
 	return err
 }
@@ -267,19 +362,21 @@ func (x *Txn) CollectAbortedTxns(dst []AbortedTxn, fetchOffset, upperBound int64
 
 // TruncateTo removes the transactions whose markers are at or after offset.
 func (x *Txn) TruncateTo(offset int64) error {
-	size, lastOffset, above := int64(0), int64(-1), false
-	err := x.eachInFile(x.path, x.size, func(t AbortedTxn) bool {
+	kept, above := txnFile{lastOffset: -1}, false
+	err := x.eachInFile(x.path, x.file, func(t AbortedTxn) bool {
 		if above = t.LastOffset >= offset; above {
 			return false
 		}
-		size, lastOffset = size+AbortedTxnSize, t.LastOffset
+		kept.add(t)
 		return true
 	})
-	if err != nil {
+	if errors.Is(err, ErrCorruptTxnIndex) {
+		x.MarkCorrupt()
+	} else if err != nil {
 		return err
 	}
 	if above {
-		if err := x.truncate(size, lastOffset); err != nil {
+		if err := x.truncate(kept); err != nil {
 			return err
 		}
 	}
@@ -293,7 +390,7 @@ func (x *Txn) TruncateTo(offset int64) error {
 
 // Reset removes all transactions.
 func (x *Txn) Reset() error {
-	if err := x.truncate(0, -1); err != nil {
+	if err := x.truncate(txnFile{lastOffset: -1}); err != nil {
 		return err
 	}
 	x.DropPending()
@@ -307,29 +404,33 @@ func (x *Txn) DropPending() {
 	x.pending = nil
 }
 
-func (x *Txn) truncate(size, lastOffset int64) error {
+func (x *Txn) truncate(kept txnFile) error {
 	f, err := x.fs.OpenFile(x.path, os.O_WRONLY, 0o644)
 	if err == nil {
-		err = errors.Join(f.Truncate(size), f.Close())
+		err = errors.Join(f.Truncate(kept.size), f.Close())
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("truncate transaction index: %w", err)
 	}
-	x.setEnd(size, lastOffset)
+	x.setFile(kept)
 	return nil
 }
 
 // SanityCheck reads the file of a segment that begins at baseOffset. It returns [ErrCorruptTxnIndex] if an entry is
-// impossible.
+// impossible. Otherwise later reads are verified against what it has read.
 func (x *Txn) SanityCheck(baseOffset int64) error {
 	var corrupt error
-	last := baseOffset - 1
+	last, file := baseOffset-1, txnFile{lastOffset: -1}
 	err := x.each(func(t AbortedTxn) bool {
+		file.add(t)
 		if t.LastOffset <= last || t.FirstOffset < 0 || t.FirstOffset >= t.LastOffset || t.ProducerID < 0 {
 			corrupt = fmt.Errorf("%w: %s: invalid entry %+v after offset %d, in the segment with base offset %d", ErrCorruptTxnIndex, x.path, t, last, baseOffset)
 		}
 		last = t.LastOffset
 		return corrupt == nil
 	})
+	if err == nil && corrupt == nil && x.file.size < 0 {
+		x.setFile(file)
+	}
 	return errors.Join(err, corrupt)
 }

@@ -1,0 +1,166 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+)
+
+func flipFileBit(path string, pos int) error {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	b[pos] ^= 1
+	return os.WriteFile(path, b, 0o644)
+}
+
+func TestWrongTransactionIndexIsRebuiltBeforeItIsUsed(t *testing.T) {
+	damages := map[string]func(path string) error{
+		"missing":           os.Remove,
+		"short":             func(path string) error { return os.Truncate(path, index.AbortedTxnSize-1) },
+		"other producer id": func(path string) error { return flipFileBit(path, 8) },
+	}
+	for name, damage := range damages {
+		for _, state := range []string{"running", "running after a start", "truncating", "stopped", "stopped and started twice", "killed"} {
+			t.Run(name+", "+state, func(t *testing.T) {
+				dir, r := t.TempDir(), rand.New(rand.NewPCG(1, 1))
+				m := testManager(t, dir, nil)
+				l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize, c.IndexInterval = 2000, 100 }))
+				var txns []endedTxn
+				for i := int32(0); i < 30 || l.segments.Load().active().txnIndex.Load() == nil; i++ {
+					if txns = append(txns, appendTxn(t, l, r, i)); i == 29 {
+						m.RunRolledFlush()
+						m.RunCheckpoint()
+					}
+				}
+				// The active segment gets an abort that no checkpoint covers.
+				first := mustAppend(t, l, transactionalBatch(t, 0, 9, 0)).FirstOffset
+				txns = append(txns, endedTxn{9, first, mustEnd(t, l, 9, false).FirstOffset, true})
+				end := mustAppend(t, l, testBatch(t, 1, 1, 1)).FirstOffset
+				start := func() {
+					m = testManager(t, dir, nil)
+					l = m.Get(testPartition)
+				}
+				switch state {
+				case "running after a start":
+					mustClose(t, m)
+					start()
+				case "stopped", "stopped and started twice":
+					mustClose(t, m)
+				case "killed":
+					m.RunProgress()
+					kill(m)
+				}
+				paths, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+txnIndexSuffix))
+				for _, path := range []string{paths[0], paths[2], paths[len(paths)-1]} {
+					noError(t, damage(path))
+				}
+				switch state {
+				case "truncating":
+					noError(t, errorOf(truncateTo(l, end)))
+				case "stopped and started twice":
+					start()
+					mustClose(t, m)
+					start()
+				case "stopped", "killed":
+					start()
+				}
+				wantAborted(t, "after the damage", l, txns)
+				mustClose(t, m)
+				start()
+				segments := l.SegmentCount()
+				wantAborted(t, "after the next start", l, txns)
+				if len(l.Damage()) > 0 || l.SegmentCount() != segments {
+					t.Errorf("damage %v, and %d segments after %d", l.Damage(), l.SegmentCount(), segments)
+				}
+			})
+		}
+	}
+}
+
+// The log is: a record, a transaction's record | its marker, a record | the producer's next transaction, which is aborted.
+func TestTransactionWhoseMarkerAndIndexEntryAreLostIsNotServed(t *testing.T) {
+	remove := func(segment string) error {
+		paths, err := filepath.Glob(segment + ".*")
+		for _, path := range paths {
+			err = errors.Join(err, os.Remove(path))
+		}
+		return err
+	}
+	flip := func(segment string) error {
+		return errors.Join(flipFileBit(segment+logSuffix, 70), os.Remove(segment+txnIndexSuffix))
+	}
+	for name, damage := range map[string]func(segment string) error{"missing segment": remove, "damaged marker": flip, "passing error": flip} {
+		for _, isRunning := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", running ", isRunning), func(t *testing.T) {
+				dir := t.TempDir()
+				m := testManager(t, dir, nil)
+				l := testLog(t, m, nil)
+				roll := func() {
+					l.mu.Lock()
+					defer l.mu.Unlock()
+					noError(t, errorOf(l.rollLocked(l.Config(), l.LogEndOffset(), l.LogEndOffset(), m.nowMs())))
+				}
+				mustAppend(t, l, testBatch(t, 1, 10, 1))
+				first := mustAppend(t, l, transactionalBatch(t, 0, 7, 0)).FirstOffset
+				roll()
+				marker := mustEnd(t, l, 7, false).FirstOffset
+				mustAppend(t, l, testBatch(t, 1, 10, 1))
+				roll()
+				next := mustAppend(t, l, transactionalBatch(t, 0, 7, 1)).FirstOffset
+				mustEnd(t, l, 7, false)
+				mustClose(t, m)
+				if isRunning {
+					m = testManager(t, dir, nil)
+					l = m.Get(testPartition)
+					noError(t, l.closeSegmentLocked((*l.segments.Load())[1])) // an open file would still be readable
+				}
+				noError(t, damage(filepath.Join(dir, "t-0", segmentName(marker, ""))))
+				if !isRunning {
+					m = testManager(t, dir, nil)
+				}
+				l = m.Get(testPartition)
+				read := func(offset int64, upTo UpTo) (FetchData, error) {
+					data, err := l.ReadLocal(offset, 1<<20, upTo, true)
+					data.Region.Release()
+					return data, err
+				}
+				if data, err := read(0, UpToLastStable); err != nil || data.NextOffset != first {
+					t.Fatalf("the first read ends at %d, want %d: %v", data.NextOffset, first, err)
+				}
+				if _, err := read(first, UpToLastStable); !errors.Is(err, ErrDamaged) {
+					t.Fatalf("a read of the transaction: %v", err)
+				}
+				if _, err := l.AbortedTxns(0, marker); !errors.Is(err, ErrDamaged) {
+					t.Errorf("the aborts for an upload: %v", err)
+				}
+				if data, err := read(first, UpToHighWatermark); err != nil || data.NextOffset != marker {
+					t.Errorf("a read of uncommitted records ends at %d: %v", data.NextOffset, err)
+				}
+				if data, err := read(next, UpToLastStable); err != nil || len(data.AbortedTransactions) != 1 {
+					t.Errorf("a read behind the damage has the aborts %v: %v", data.AbortedTransactions, err)
+				}
+
+				if name == "passing error" {
+					noError(t, flipFileBit(filepath.Join(dir, "t-0", segmentName(marker, logSuffix)), 70))
+					m.recheckDamage()
+				} else {
+					lost := OffsetRange{l.Damage()[0].From, l.Damage()[0].To}
+					found, err := l.InspectLosses([]OffsetRange{lost})
+					noError(t, err)
+					noError(t, l.GiveUp(lost, found[0].Markers))
+				}
+				if data, err := read(first, UpToLastStable); err != nil || !slices.Contains(data.AbortedTransactions, AbortedTransaction{7, first}) {
+					t.Errorf("after the damage has ended, the aborts are %v: %v", data.AbortedTransactions, err)
+				}
+			})
+		}
+	}
+}
