@@ -104,16 +104,20 @@ func TestDamageWithoutACopyStopsReadersUntilItIsGivenUp(t *testing.T) {
 	n.command(4, "cluster status --wait 1s", lost.Headline)
 	n.expectMetrics("barnabas_log_damaged_offsets 1\n", `barnabas_incidents{kind="lost",severity="critical"} 1`)
 
-	// The broker does not trust a request: it gives up no intact record, and stores no invalid marker.
+	// The broker does not trust a request: it stores no invalid marker.
 	orders := adminapi.DamagedPartition{Topic: "orders", TopicID: n.logOf("orders").TopicID().String()}
 	for _, loss := range []adminapi.Loss{
-		{DamagedPartition: orders, OffsetRange: metadata.OffsetRange{From: 1, To: 3}},
+		{DamagedPartition: orders, OffsetRange: metadata.OffsetRange{From: 2, To: 1}},
 		{DamagedPartition: orders, OffsetRange: metadata.OffsetRange{From: 1, To: 2}, Markers: []adminapi.LostMarker{{Offset: 2, Outcome: "abort"}}},
 	} {
 		if _, err := adminapi.AcceptLoss.Call(t.Context(), n.client(), loss); !errors.Is(err, kerr.InvalidRequest) {
 			t.Errorf("%+v: %v", loss, err)
 		}
 	}
+
+	// A request for intact offsets has no effect. The consumers below still get offset 2.
+	_, err := adminapi.AcceptLoss.Call(t.Context(), n.client(), adminapi.Loss{DamagedPartition: orders, OffsetRange: metadata.OffsetRange{From: 2, To: 3}})
+	files{t: t}.must(err)
 
 	lost.run("topic accept-loss", 0, "nothing was changed")
 	var plan ops.LossPlan

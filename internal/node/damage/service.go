@@ -85,23 +85,24 @@ func nameOf(l *log.Log) adminapi.DamagedPartition {
 	return name
 }
 
-// lostRanges returns the log of a partition, and its damage of which no replica has a good copy.
-func (s *Service) lostRanges(name adminapi.DamagedPartition) (l *log.Log, lost []log.OffsetRange, _ error) {
-	if l = s.Logs.Get(protocol.TopicPartition{Topic: name.Topic, Partition: name.Partition}); l == nil || nameOf(l) != name {
-		return nil, nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "this broker has no such replica")
+func (s *Service) logOf(name adminapi.DamagedPartition) (*log.Log, error) {
+	l := s.Logs.Get(protocol.TopicPartition{Topic: name.Topic, Partition: name.Partition})
+	if l == nil || nameOf(l) != name {
+		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "this broker has no such replica")
 	}
+	return l, nil
+}
+
+func (s *Service) inspect(_ context.Context, _ adminapi.Filter, name adminapi.DamagedPartition) (losses []adminapi.Loss, _ error) {
+	l, err := s.logOf(name)
+	if err != nil {
+		return nil, err
+	}
+	var lost []log.OffsetRange
 	for _, r := range joinAdjacent(s.Replicas.RepairsOf(l)) {
 		if r.State == replication.NoGoodCopy {
 			lost = append(lost, log.OffsetRange{From: r.From, To: r.To})
 		}
-	}
-	return l, lost, nil
-}
-
-func (s *Service) inspect(_ context.Context, _ adminapi.Filter, name adminapi.DamagedPartition) (losses []adminapi.Loss, _ error) {
-	l, lost, err := s.lostRanges(name)
-	if err != nil {
-		return nil, err
 	}
 	inspected, err := l.InspectLosses(lost)
 	if errors.Is(err, log.ErrTooManyMarkers) {
@@ -120,30 +121,59 @@ func (s *Service) inspect(_ context.Context, _ adminapi.Filter, name adminapi.Da
 	return losses, nil
 }
 
-var errNotLost = protocol.Errorf(protocol.ErrInvalidRequest, "these offsets are not known to be lost: some are intact, or another replica may have them")
+var errNotLost = protocol.Errorf(protocol.ErrInvalidRequest, "these offsets are not known to be lost: another replica may have them")
 
-// accept does not trust the tool's plan: it gives up only offsets for which this broker's own repair has found no good copy.
-func (s *Service) accept(_ context.Context, _ adminapi.Filter, loss adminapi.Loss) (none adminapi.None, _ error) {
+// A request waits for a repair of its offsets that is under way, at most repairChecks times for repairPause.
+const (
+	repairChecks = 100
+	repairPause  = 100 * time.Millisecond
+)
+
+// accept gives up what is still damaged among the offsets of a request. It does not trust the tool's plan: this broker's own repair
+// must have found no good copy.
+//
+// The tool calls one replica after the other. As soon as the first has written its markers, the repair here can copy them. So some
+// or all of the offsets may be intact again, or that copy may be under way. Neither is an error.
+func (s *Service) accept(ctx context.Context, _ adminapi.Filter, loss adminapi.Loss) (none adminapi.None, _ error) {
 	markers, err := checkMarkers(loss)
 	if err != nil {
 		return none, err
 	}
-	l, lost, err := s.lostRanges(loss.DamagedPartition)
+	l, err := s.logOf(loss.DamagedPartition)
 	if err != nil {
 		return none, err
 	}
-	if !slices.ContainsFunc(lost, func(r log.OffsetRange) bool { return r.From <= loss.From && loss.To <= r.To }) {
-		return none, errNotLost
+	for checks := 0; checks < repairChecks && ctx.Err() == nil; {
+		left := slices.DeleteFunc(joinAdjacent(s.Replicas.RepairsOf(l)), func(r replication.Repair) bool { return r.To <= loss.From || loss.To <= r.From })
+		if len(left) == 0 {
+			return none, nil
+		}
+		if slices.ContainsFunc(left, func(r replication.Repair) bool { return r.State == replication.WaitingForReplicas }) {
+			break
+		}
+		err := log.ErrRepairOutdated
+		if r := left[0]; r.State == replication.NoGoodCopy {
+			err = s.giveUp(l, log.OffsetRange{From: max(r.From, loss.From), To: min(r.To, loss.To)}, markers)
+		}
+		if errors.Is(err, log.ErrRepairOutdated) {
+			checks++
+			time.Sleep(repairPause)
+		} else if err != nil {
+			return none, protocol.Errorf(protocol.ErrKafkaStorageError, "%v", err)
+		}
 	}
-	err = l.GiveUp(log.OffsetRange(loss.OffsetRange), markers)
-	if errors.Is(err, log.ErrRepairOutdated) {
-		return none, errNotLost
-	} else if err != nil {
-		return none, protocol.Errorf(protocol.ErrKafkaStorageError, "%v", err)
+	return none, errNotLost
+}
+
+// giveUp gives up a range with those of the markers that belong into it.
+func (s *Service) giveUp(l *log.Log, lost log.OffsetRange, markers []log.LostMarker) error {
+	markers = slices.DeleteFunc(slices.Clone(markers), func(m log.LostMarker) bool { return m.Offset < lost.From || m.Offset >= lost.To })
+	if err := l.GiveUp(lost, markers); err != nil {
+		return err
 	}
 	s.Logger.Warn("an operator has given up damaged records, and readers now pass them", "partition", l.Partition(),
-		"firstOffset", loss.From, "lastOffset", loss.To-1, "markersWritten", len(markers))
-	return none, nil
+		"firstOffset", lost.From, "lastOffset", lost.To-1, "markersWritten", len(markers))
+	return nil
 }
 
 // checkMarkers returns the markers of a request, or an error if the log could not store them.
