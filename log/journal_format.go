@@ -170,7 +170,8 @@ func parseJournalFrames(b []byte, seed uint32, blockSize int) (c journalContent)
 		expected = pos
 	}
 	// What follows the last valid frame is normally zeros, or a frame of an earlier use, which has a lower sequence.
-	if rest := b[min(expected, len(b)):]; c.last > 0 {
+	if c.last > 0 {
+		rest := b[min(expected, len(b)):]
 		if _, sequence := cutJournalFrame(rest); sequence == c.last+1 {
 			c.invalid = append(c.invalid, invalidFrame{sequence: sequence, bytes: rest})
 		}

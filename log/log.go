@@ -141,7 +141,7 @@ type Log struct {
 	closed            atomic.Bool
 	dirty             atomic.Bool // the log is queued to have its progress recorded; see progressFile
 	topicID           [2]atomic.Uint64
-	loss              *Loss                     // the data that was found missing when the log was loaded, or nil
+	wasShort          bool                      // the start has found a segment missing, or the end of one
 	cutFiles          atomic.Pointer[[]cutFile] // see cut_tail.go
 	hasLeaderAcks     atomic.Bool               // see leader_acks.go
 	topicIDUnreadable bool                      // set during loading, before the log is shared

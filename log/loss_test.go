@@ -8,6 +8,16 @@ import (
 	"testing"
 )
 
+// newLosses returns the damage of the test's log, if this start has found that log short.
+func newLosses(m *Manager) (losses []OffsetRange) {
+	if l := m.Get(testPartition); l.IsShort() {
+		for _, d := range l.Damage() {
+			losses = append(losses, OffsetRange{d.From, d.To})
+		}
+	}
+	return losses
+}
+
 func TestStartFindsRemovedSegments(t *testing.T) {
 	for removed := range int64(3) {
 		dir := t.TempDir()
@@ -22,7 +32,7 @@ func TestStartFindsRemovedSegments(t *testing.T) {
 		if err := os.Remove(filepath.Join(l.Dir(), fmt.Sprintf("%020d.log", removed))); err != nil {
 			t.Fatal(err)
 		}
-		if got := testManager(t, dir, nil).Losses(); !slices.Equal(got, []Loss{{testPartition, removed, removed + 1}}) {
+		if got := newLosses(testManager(t, dir, nil)); !slices.Equal(got, []OffsetRange{{removed, removed + 1}}) {
 			t.Errorf("segment %d is removed, and the losses are %v", removed, got)
 		}
 	}
@@ -35,7 +45,7 @@ func TestStartFindsOldestSegmentsRemovedWithTheirIndexes(t *testing.T) {
 	for range 3 { // one segment each
 		mustAppend(t, l, testBatch(t, 1, 1000, 1))
 	}
-	for start, want := range [][]Loss{{{testPartition, 0, 2}}, nil} {
+	for start, want := range [][]OffsetRange{{{0, 2}}, nil} {
 		if err := m.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +56,7 @@ func TestStartFindsOldestSegmentsRemovedWithTheirIndexes(t *testing.T) {
 			}
 		}
 		m = testManager(t, dir, nil)
-		if got := m.Losses(); !slices.Equal(got, want) {
+		if got := newLosses(m); !slices.Equal(got, want) {
 			t.Errorf("start %d finds the losses %v, want %v", start+1, got, want)
 		}
 	}

@@ -125,7 +125,8 @@ func TestFromOneNodeToThree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, file, _ := strings.Cut(string(document), "```properties\n")
+	_, file, _ := strings.Cut(string(document), "## Start a cluster without logins")
+	_, file, _ = strings.Cut(file, "```properties\n")
 	file, _, _ = strings.Cut(file, "```")
 	network := fmt.Sprintf("127.%d.%d.", 1+rand.IntN(254), rand.IntN(256))
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}

@@ -29,7 +29,8 @@ func (c *Controller) noteEncryptedNames(m *metadata.Image, deleted []*metadata.T
 	// The times have the same number of digits, so their texts have the right order.
 	oldestFirst := slices.SortedFunc(maps.Keys(names), func(a, b string) int { return cmp.Or(cmp.Compare(names[a], names[b]), cmp.Compare(a, b)) })
 	for i, name := range oldestFirst {
-		if value := names[name]; i < len(oldestFirst)-maxEncryptedNames {
+		value := names[name]
+		if i < len(oldestFirst)-maxEncryptedNames {
 			delete(names, name)
 		} else if value != before[name] {
 			records = append(records, &metadata.ConfigRecord{Resource: resource, Name: name, Value: &value})

@@ -254,10 +254,12 @@ func TestDeadLettersFollowOnlyIntoTopicsOfTheMirror(t *testing.T) {
 	source.run("topic create dlq.copied -c " + key + "group.enable=true")
 	target.run("topic create dlq.local -c " + key + "group.enable=true")
 	target.run("config set group own " + key + "topic.name=dlq.local")
+	source.run("topic create dlq.local -c " + key + "group.enable=true") // only so that a group may name it
 	for group, topic := range map[string]string{"follows": "dlq.copied", "own": "dlq.copied", "intruder": "dlq.local"} {
 		source.commit(group, 0)
 		source.run("config set group " + group + " " + key + "topic.name=" + topic + " " + key + "copy.record.enable=true")
 	}
+	source.run("topic delete dlq.local --purge --execute")
 	target.run(createLine(source, "*"))
 	target.awaitDescribed("would get no dead letters")
 	target.awaitDescribed("; 1 problem")

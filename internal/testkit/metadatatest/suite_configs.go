@@ -141,8 +141,9 @@ func alterConfigs(t *testing.T, e *env) {
 	broker := metadata.ConfigResource{Type: metadata.BrokerResource, Name: "1"}
 	e.is("protection", replace(broker, metadata.ConfigEntry{Name: clientAuth, Value: ptr("required")},
 		metadata.ConfigEntry{Name: "log.cleaner.threads", Value: ptr("2")}), protocol.None, "")
-	e.is("protection is left out", replace(broker, metadata.ConfigEntry{Name: "log.cleaner.backoff.ms", Value: ptr("1")}), protocol.None, "")
-	if c := e.Image().Config(broker.Type, broker.Name); len(c) != 2 || c[clientAuth] != "required" {
+	e.is("a login setting is left out", replace(broker, metadata.ConfigEntry{Name: "log.cleaner.backoff.ms", Value: ptr("1")}),
+		protocol.ErrInvalidRequest, "")
+	if c := e.Image().Config(broker.Type, broker.Name); len(c) != 2 || c[clientAuth] != "required" || c["log.cleaner.threads"] != "2" {
 		t.Errorf("%v", c)
 	}
 }

@@ -47,7 +47,7 @@ func Paste(t testing.TB, lines ...string) (calls [][]string) {
 	}
 	script := `PATH=; barnabas() { printf '%s\0' "$@"; printf '\1'; }; mark() { echo a name has run >&2; }` + "\n" + strings.Join(lines, "\n") + "\n"
 	dash := "dash"
-	if _, err := exec.LookPath(dash); err != nil {
+	if exec.Command(dash, "-c", ":").Run() != nil {
 		t.Log("dash is not installed, so sh stands in for it")
 		dash = "sh"
 	}

@@ -68,7 +68,7 @@ func verifySnapshot(t *testing.T, store raft.SnapshotStore) uint64 {
 	return meta.Index
 }
 
-// modesAndContents describes everything below dir, by relative path.
+// modesAndContents describes everything below dir, by relative path. It leaves out the access of other users, which only the library grants.
 func modesAndContents(t *testing.T, dir string) map[string]string {
 	found := map[string]string{}
 	failOn(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
@@ -76,7 +76,7 @@ func modesAndContents(t *testing.T, dir string) map[string]string {
 		info, err := entry.Info()
 		failOn(t, err)
 		content, _ := os.ReadFile(filepath.Join(dir, path))
-		found[path] = fmt.Sprintf("%v %s", info.Mode(), content)
+		found[path] = fmt.Sprintf("%v %s", info.Mode()&^0o007, content)
 		return nil
 	}))
 	return found
