@@ -25,16 +25,23 @@ func (l *Log) GiveUp(lost OffsetRange, markers []LostMarker) error {
 	if err != nil {
 		return err
 	}
-	// An entry of the transaction index whose marker is lost must go too, or consumers would drop its producer's next transaction.
-	if len(markers) == 0 && !hasAbortIn(aborted, lost) {
-		return l.AcceptLoss(lost.From, lost.To)
-	}
-	if err := l.replaceWithMarkers(lost, markers); err != nil {
-		return err
-	}
+	batches := l.markerBatches(markers)
 	gaps := []OffsetRange{lost}
 	for _, m := range markers {
 		gaps = withoutRange(gaps, OffsetRange{m.Offset, m.Offset + 1})
+	}
+	// Only a batch moves a reader on. Without one at the end of the log, no consumer would reach that end, and no new replica would get in sync.
+	if last, n := lost.To-1, len(gaps); lost.To == l.LogEndOffset() && n > 0 && gaps[n-1].To == lost.To {
+		empty := protocol.RecordBatch{Magic: 2, BaseTimestamp: noTimestamp, MaxTimestamp: noTimestamp, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
+		batches = l.appendAsStored(batches, protocol.AppendEmptyBatch(nil, &empty), last)
+		gaps = withoutRange(gaps, OffsetRange{last, lost.To})
+	}
+	// An entry of the transaction index whose marker is lost must go too, or consumers would drop its producer's next transaction.
+	if len(batches) == 0 && !hasAbortIn(aborted, lost) {
+		return l.AcceptLoss(lost.From, lost.To)
+	}
+	if err := l.replaceLost(lost, batches); err != nil {
+		return err
 	}
 	// The markers and the gaps leave the list of damage in one step, so that a crash cannot leave the range half given up.
 	l.allowRepairedGaps(lost.From, lost.To)
@@ -45,18 +52,26 @@ func (l *Log) GiveUp(lost OffsetRange, markers []LostMarker) error {
 	})
 }
 
-// replaceWithMarkers installs the markers as a repair installs its copy. The range stays on the list of damage.
-func (l *Log) replaceWithMarkers(lost OffsetRange, markers []LostMarker) error {
-	var batches []byte
+func (l *Log) markerBatches(markers []LostMarker) (batches []byte) {
 	for _, m := range markers {
 		batch := protocol.AppendEndTxnBatch(nil, m.ProducerID, m.ProducerEpoch, m.TimestampMs,
 			protocol.EndTxnMarker{Commit: m.Outcome == Committed, CoordinatorEpoch: m.CoordinatorEpoch})
-		protocol.SetBatchOffset(batch, m.Offset, l.EpochForOffset(m.Offset))
-		if cipher := l.Config().Cipher; cipher != nil {
-			batch = protocol.AppendSealed(nil, batch, l.partition.Partition, cipher)
-		}
-		batches = append(batches, batch...)
+		batches = l.appendAsStored(batches, batch, m.Offset)
 	}
+	return batches
+}
+
+// appendAsStored appends batch to dst as the log would have stored it at offset.
+func (l *Log) appendAsStored(dst, batch []byte, offset int64) []byte {
+	protocol.SetBatchOffset(batch, offset, l.EpochForOffset(offset))
+	if cipher := l.Config().Cipher; cipher != nil {
+		batch = protocol.AppendSealed(nil, batch, l.partition.Partition, cipher)
+	}
+	return append(dst, batch...)
+}
+
+// replaceLost installs batches as a repair installs its copy. The range stays on the list of damage.
+func (l *Log) replaceLost(lost OffsetRange, batches []byte) error {
 	r, err := l.newReplacement(lost, nil)
 	if err != nil {
 		return err

@@ -125,14 +125,15 @@ func (r *replacement) lacksError(lacked OffsetRange) error {
 func (r *replacement) checkHistory(c *Copy, end int64) error {
 	l := r.log
 	last := l.LogEndOffset() - 1
-	if own := l.EpochForOffset(min(c.AnchorOffset, last)); own != c.AnchorEpoch || c.AnchorOffset < c.Next-1 {
+	own := l.EpochForOffset(min(c.AnchorOffset, last))
+	if (own >= 0 && own != c.AnchorEpoch) || c.AnchorOffset < c.Next-1 {
 		return &NoCopyError{Reason: fmt.Sprintf("its record at offset %d is from leader epoch %d, not %d", c.AnchorOffset, c.AnchorEpoch, own)}
 	}
-	// The old message formats have no epochs, so only committed records are known to be the same.
-	isUnproven := c.AnchorEpoch < 0 && l.HighWatermark() < c.Next
+	// The old message formats have no epochs, and the file of epochs may be lost too. Then only committed records are known to be the same.
+	isUnproven := own < 0 && l.HighWatermark() < c.Next
 	// If a start has rebuilt the epochs from the batches, an epoch that begins inside the damage seems to begin after it.
 	mayLackEpoch := c.AnchorOffset < end && l.EpochForOffset(min(end, last)) != c.AnchorEpoch
-	if isUnproven || ((c.AnchorEpoch < 0 || mayLackEpoch) && c.HighWatermark < c.Next) {
+	if isUnproven || ((own < 0 || mayLackEpoch) && c.HighWatermark < c.Next) {
 		return &NoCopyError{Reason: fmt.Sprintf("its records below offset %d are not known to be committed", c.Next)}
 	}
 	return nil
@@ -191,6 +192,9 @@ func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
 	own := l.EpochForOffset(max(h.baseOffset, r.from))
 	if h.epoch == own || h.magic < 2 {
 		return nil
+	}
+	if l.EpochForOffset(c.AnchorOffset) < 0 && h.epoch <= c.AnchorEpoch {
+		return nil // the log has lost its epochs, and checkHistory has made sure that the batch is committed
 	}
 	// See mayLackEpoch in checkHistory. The anchor after the damage has proved the history, so the source knows better.
 	if c.AnchorOffset >= end && own == l.EpochForOffset(end-1) && own < h.epoch && h.epoch <= l.EpochForOffset(end) {

@@ -317,3 +317,43 @@ func TestRepairFromAFetch(t *testing.T) {
 	}))
 	r.want(batches...)
 }
+
+// All files of the partition are gone, and the leader epochs with them. The checkpoints still have its end.
+func TestRepairOfALogWithoutEpochsTakesCommittedRecords(t *testing.T) {
+	batches := plainBatches(t, 18)
+	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+	mustClose(t, r.manager)
+	files, err := r.fsys.ReadDir(r.Dir())
+	noError(t, err)
+	for _, f := range files {
+		noError(t, r.fsys.Remove(r.Dir()+"/"+f.Name()))
+	}
+	r.start(r.fsys.disk, "boot-1")
+	source.setHighWatermark(0)
+	if err := r.repairFrom(source, OffsetRange{0, 18}); !errors.As(err, new(*NoCopyError)) {
+		t.Errorf("a repair with records that may not be committed: %v", err)
+	}
+	source.setHighWatermark(18)
+	noError(t, r.repairFrom(source, OffsetRange{0, 18}))
+	r.want(batches...)
+}
+
+func TestFollowerReachesAnEndThatIsGivenUp(t *testing.T) {
+	batches := plainBatches(t, 18)
+	r, follower := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches[:16]...)
+	r.zero(16, OffsetRange{16, 18})
+	r.zero(17, OffsetRange{16, 18})
+	noError(t, r.GiveUp(OffsetRange{16, 18}, nil))
+	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+	data, err := r.ReadLocal(16, 1000, UpToLogEnd, true)
+	noError(t, err)
+	defer data.Region.Release()
+	if data.NextOffset != 18 || len(r.Damage()) > 0 {
+		t.Fatalf("a reader gets to offset %d of 18, and the log has the damage %v", data.NextOffset, r.Damage())
+	}
+	fetched, err := data.Region.AppendStored(nil)
+	noError(t, err)
+	if follower.add(fetched); follower.LogEndOffset() != 18 {
+		t.Errorf("the follower ends at %d, want 18", follower.LogEndOffset())
+	}
+}
