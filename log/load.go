@@ -60,13 +60,17 @@ type logLoad struct {
 
 	segments  segmentList
 	indexed   map[int64]bool // segments that have an offset index
-	orphans   []int64        // the base offsets of offset indexes without a segment
+	orphans   []int64        // the base offsets of offset indexes whose segment is lost
 	snapshots []int64
 	epochs    *LeaderEpochCache
 	hasEpochs bool
 	noEpochs  bool // the epoch file is unusable: rebuild it from the batches
 	recovered bool // segments were checked or changed
 	tidied    bool // other files were removed
+
+	// deletedLogs are the names of the .log files that were renamed for deletion. They explain the indexes that a crash has left of their
+	// segments, so they are removed after those.
+	deletedLogs []string
 
 	foreignEpochs LeaderEpochCache // the leader epochs as the start has found them, if another program has written their file
 
@@ -135,6 +139,8 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 			continue
 		}
 		switch {
+		case strings.HasSuffix(name, logSuffix+deletedSuffix):
+			r.deletedLogs = append(r.deletedLogs, name)
 		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, ".tmp"):
 			err = r.removeLeftover(name)
 		case strings.HasSuffix(name, cleanedSuffix):
@@ -298,7 +304,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 		}
 		s := bySegment[base]
 		if s == nil {
-			if suffix == indexSuffix {
+			if suffix == indexSuffix && !r.mayHaveRemoved(base) {
 				r.orphans = append(r.orphans, base)
 			}
 			l.manager.opts.Logger.Warn("found an orphaned index file, with no log file, removing it", "partition", l.partition, "file", f.Name())
@@ -312,6 +318,11 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 			r.indexed[base] = true
 		case txnIndexSuffix:
 			s.txnIndex.Store(index.OpenTxn(l.fs(), s.path(r.dir, txnIndexSuffix)))
+		}
+	}
+	for _, name := range r.deletedLogs {
+		if err := r.removeLeftover(name); err != nil {
+			return err
 		}
 	}
 	slices.SortFunc(r.segments, func(a, b *segment) int { return cmp.Compare(a.baseOffset, b.baseOffset) })

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 )
 
@@ -137,10 +138,15 @@ func (r *logLoad) gapsAllowedBelow() int64 {
 	return max(r.gapsBelow, min(r.recoveryPoint, r.denseFrom))
 }
 
-// hasOrphanIn reports whether an index has outlasted a segment that began in the offsets [from, to). That counts only after a clean stop,
-// because a crash can interrupt a deletion.
+// hasOrphanIn reports whether an index has outlasted a segment that began in the offsets [from, to).
 func (r *logLoad) hasOrphanIn(from, to int64) bool {
-	return r.clean && slices.ContainsFunc(r.orphans, func(base int64) bool { return from <= base && base < to })
+	return slices.ContainsFunc(r.orphans, func(base int64) bool { return from <= base && base < to })
+}
+
+// mayHaveRemoved reports whether a crash explains that a segment has an index and no .log file: the crash has interrupted its creation,
+// its deletion or compaction.
+func (r *logLoad) mayHaveRemoved(base int64) bool {
+	return !r.clean && (base >= r.recoveryPoint || r.compacted || slices.Contains(r.deletedLogs, segmentName(base, logSuffix+deletedSuffix)))
 }
 
 // mayLackBatches reports whether the list of files alone suggests a loss between the beginning of segment s and the next segment. A start
@@ -209,8 +215,14 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 	}
 	first := r.segments[0]
 	isEmpty := len(r.segments) == 1 && first.size.Load() == 0 // a stop may not write the epochs of an empty log
-	if !r.clean || !r.keepsEnd || !knowsStart || isEmpty || start >= first.baseOffset {
+	if !r.keepsEnd || !knowsStart || isEmpty || start >= first.baseOffset {
 		return nil
+	}
+	if !r.clean {
+		if !r.hasOrphanIn(0, first.baseOffset) {
+			return nil
+		}
+		start = max(start, slices.Min(r.orphans))
 	}
 	s := newSegment(start, l.manager.nowMs())
 	if err := r.noteLoss(s, start, first.baseOffset, nil); err != nil {
@@ -246,15 +258,75 @@ func (l *Log) scanAroundHoles(segments segmentList, from, to int64, see func(*se
 		intact = withoutRange(intact, accepted)
 	}
 	for _, r := range intact {
-		err := l.scanRange(segments, r.From, r.To, func(s *segment, scan *batchScanner) error {
-			if err := see(s, scan); err != nil || scan.header.lastOffset+1 < r.To {
+		for _, s := range segments[max(0, segments.floor(r.From)):] {
+			if max(s.baseOffset, r.From) >= r.To {
+				break
+			}
+			if err := l.scanIntactRange(s, r, see); err != nil {
 				return err
 			}
-			return errStopScan // the next header is bad
-		})
-		if err != nil {
-			return err
 		}
 	}
 	return nil
+}
+
+// scanIntactRange calls see for the batches of a segment that have the offsets of r. The index may lead into the hole before them, so a
+// verifier finds the first one.
+func (l *Log) scanIntactRange(s *segment, r OffsetRange, see func(*segment, *batchScanner) error) error {
+	if s.size.Load() == 0 {
+		return nil
+	}
+	v, err := l.openVerifier(s)
+	if err != nil {
+		return err
+	}
+	defer v.close()
+	v.onlyFinds = true
+	if err := v.seek(r.From); err != nil {
+		return err
+	}
+	found, err := v.advance(r.From)
+	if damage, isDamaged := errors.AsType[*DamageError](err); isDamaged {
+		if damage.From >= r.To {
+			return nil
+		}
+		return v.corrupt(v.pos, errors.New(damage.Cause)) // it is not in the list yet
+	}
+	if !found {
+		return err
+	}
+	scan := l.manager.longScanners.Get().(*batchScanner)
+	defer l.manager.longScanners.Put(scan)
+	scan.reset(v.file, v.open.path, v.header.pos, v.size)
+	for {
+		if more, err := scan.scan(); !more || scan.header.baseOffset >= r.To {
+			return err
+		}
+		// The header behind the range is bad.
+		if err := see(s, scan); err != nil || scan.header.lastOffset+1 >= r.To {
+			return err
+		}
+	}
+}
+
+// noteDamageInFileLocked verifies the segment whose .log file has the given path, and notes its damage.
+func (l *Log) noteDamageInFileLocked(path string) error {
+	segments := *l.segments.Load()
+	i := slices.IndexFunc(segments, func(s *segment) bool { return segmentName(s.baseOffset, logSuffix) == filepath.Base(path) })
+	if i < 0 {
+		return nil
+	}
+	v, err := l.openVerifier(segments[i])
+	if err != nil {
+		return err
+	}
+	defer v.close()
+	v.onlyFinds = true
+	for more := true; more && err == nil; {
+		more, err = v.advance(segments[i].baseOffset)
+		if damage, isDamaged := errors.AsType[*DamageError](err); isDamaged {
+			more, err = true, l.noteDamage(damage.Damage)
+		}
+	}
+	return err
 }

@@ -3,6 +3,7 @@ package log
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"log/slog"
 	"path"
 	"slices"
@@ -106,6 +107,8 @@ func TestStartKeepsAllThatWasSynced(t *testing.T) {
 		{"emptied segment", all, func(f *faultyFS) { shorten(f, 3, 3*size) }, OffsetRange{3, 6}, true},
 		{"missing segment without indexes", all, func(f *faultyFS) { removeSegment(f, 3); removeIndexes(f) }, OffsetRange{3, 6}, true},
 		{"missing first segment", []stopKind{cleanStop}, func(f *faultyFS) { removeSegment(f, 0) }, OffsetRange{0, 3}, true},
+		{"missing first .log file", all, func(f *faultyFS) { noError(t, f.Remove(file(0, logSuffix))) }, OffsetRange{0, 3}, true},
+		{"missing .log file", all, func(f *faultyFS) { noError(t, f.Remove(file(3, logSuffix))) }, OffsetRange{3, 6}, true},
 		{"missing last segment", all, func(f *faultyFS) { removeSegment(f, 9) }, OffsetRange{9, 12}, true},
 		{"short last segment", all, func(f *faultyFS) { shorten(f, 9, 30) }, OffsetRange{11, 12}, true},
 		{"no segment is left", all, func(f *faultyFS) {
@@ -257,4 +260,42 @@ func TestDamagedFrameOfSeveralLogs(t *testing.T) {
 	wantHoles(t, m.Get(logs[0].partition), 1, OffsetRange{0, 1})
 	wantHoles(t, m.Get(logs[1].partition), 1)
 	wantHoles(t, m.Get(logs[2].partition), 1)
+}
+
+// After a kill, a start replays the producers over batches that it has not verified. A bad header among them must not take the log offline,
+// where no repair reaches it.
+func TestStartReplaysProducersAroundABadHeader(t *testing.T) {
+	size := len(transactionalBatch(t, 0, 1, 0))
+	for _, state := range []string{"unknown", "known", "given up"} {
+		for _, at := range []int{11, protocol.BatchMagicPos} { // the length and the magic
+			t.Run(fmt.Sprint(state, " at byte ", at), func(t *testing.T) {
+				fsys := newFaultyFS()
+				d := &stoppedDir{boot: "1", config: configWith(func(c *Config) { c.IndexInterval, c.RetentionAge = int64(3*size), Forever })}
+				m := d.start(t, fsys)
+				l := testLog(t, m, nil)
+				noError(t, l.BecomeFollower(0))
+				for offset := range int64(20) {
+					_, err := l.AppendAsFollower(transactionalBatch(t, offset, offset+1, 0), 0)
+					noError(t, err)
+				}
+				noError(t, l.Flush())
+				m.RunCheckpoint()
+				m.RunProgress()
+				fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[5*size+at] ^= 8; return b })
+				if state != "unknown" {
+					noError(t, l.noteDamage(Damage{From: 5, To: 6}))
+				}
+				if state == "given up" {
+					noError(t, l.AcceptLoss(5, 6))
+				}
+				kill(m)
+				if l = d.start(t, fsys).Get(testPartition); l == nil {
+					t.Fatal("the log is offline")
+				}
+				if holes, producers := l.holes(), len(l.ActiveProducers()); !slices.Equal(holes, []OffsetRange{{5, 6}}) || producers != 19 {
+					t.Errorf("the log has the holes %v and %d producers, want offset 5 and 19", holes, producers)
+				}
+			})
+		}
+	}
 }

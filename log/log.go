@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -583,6 +584,21 @@ func (l *Log) reloadProducersLocked(p *producer.StateManager, end int64) error {
 // The state covers all batches in the segments, even those below the log start offset. If the checkpoint file with the log start offset
 // is lost, consumers can read these batches again. The log must then still know their transactions.
 func (l *Log) reloadProducersBelowLocked(p *producer.StateManager, end, below, recall int64) error {
+	for {
+		// The replay may be the first to reach damage. If that failed a start, the log would be offline, and no repair could reach it.
+		err := l.reloadProducersOnceLocked(p, end, below, recall)
+		corrupt, isCorrupt := errors.AsType[*CorruptBatchError](err)
+		if !isCorrupt {
+			return err
+		}
+		known := l.damage.Load()
+		if noteErr := l.noteDamageInFileLocked(corrupt.Path); noteErr != nil || l.damage.Load() == known {
+			return cmp.Or(noteErr, err)
+		}
+	}
+}
+
+func (l *Log) reloadProducersOnceLocked(p *producer.StateManager, end, below, recall int64) error {
 	if err := p.TruncateAndReload((*l.segments.Load())[0].baseOffset, end, below, l.manager.historyLimit()); err != nil {
 		return err
 	}
