@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 )
 
@@ -309,24 +308,29 @@ func (l *Log) scanIntactRange(s *segment, r OffsetRange, see func(*segment, *bat
 	}
 }
 
-// noteDamageInFileLocked verifies the segment whose .log file has the given path, and notes its damage.
-func (l *Log) noteDamageInFileLocked(path string) error {
+// noteDamageFromLocked verifies the log from offset to its end, and notes the damage.
+func (l *Log) noteDamageFromLocked(offset int64) error {
 	segments := *l.segments.Load()
-	i := slices.IndexFunc(segments, func(s *segment) bool { return segmentName(s.baseOffset, logSuffix) == filepath.Base(path) })
-	if i < 0 {
-		return nil
-	}
-	v, err := l.openVerifier(segments[i])
-	if err != nil {
-		return err
-	}
-	defer v.close()
-	v.onlyFinds = true
-	for more := true; more && err == nil; {
-		more, err = v.advance(segments[i].baseOffset)
-		if damage, isDamaged := errors.AsType[*DamageError](err); isDamaged {
-			more, err = true, l.noteDamage(damage.Damage)
+	for _, s := range segments[max(0, segments.floor(offset)):] {
+		if s.size.Load() == 0 {
+			continue
+		}
+		v, err := l.openVerifier(s)
+		if err != nil {
+			return err
+		}
+		v.onlyFinds = true
+		err = v.seek(offset)
+		for more := true; more && err == nil; {
+			more, err = v.advance(offset)
+			if damage, isDamaged := errors.AsType[*DamageError](err); isDamaged {
+				more, err = true, l.noteDamage(damage.Damage)
+			}
+		}
+		v.close()
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }

@@ -299,3 +299,37 @@ func TestStartReplaysProducersAroundABadHeader(t *testing.T) {
 		}
 	}
 }
+
+// A changed header can open a transaction that never ends. Readers of committed records stop before it, so they would not find the damage.
+func TestStartOpensNoTransactionBecauseOfDamage(t *testing.T) {
+	batches := [][]byte{transactionalBatch(t, 0, 7, 0), inEpochZero(markerAt(1, 7, true)), transactionalBatch(t, 2, 8, 0), inEpochZero(markerAt(3, 8, true))}
+	changed := len(slices.Concat(batches...))
+	for offset := int64(4); offset < 12; offset++ {
+		batches = append(batches, keyedAt(t, offset, 0, "k", "v"))
+	}
+	for at := range changed {
+		for _, bit := range []byte{0x10, 0x20} { // in the attributes, they mean transactional and control
+			fsys := newFaultyFS()
+			d := &stoppedDir{boot: "1", config: configWith(func(c *Config) { c.IndexInterval, c.RetentionAge = 100, Forever })}
+			m := d.start(t, fsys)
+			l := testLog(t, m, nil)
+			noError(t, l.BecomeFollower(0))
+			for _, b := range batches {
+				_, err := l.AppendAsFollower(b, 0)
+				noError(t, err)
+			}
+			noError(t, l.Flush())
+			m.RunCheckpoint()
+			m.RunProgress()
+			kill(m)
+			fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[at] ^= bit; return b })
+			m = d.start(t, fsys)
+			if l = m.Get(testPartition); l == nil {
+				t.Errorf("bit %#x of byte %d: the log is offline", bit, at)
+			} else if first, _ := l.FirstOpenTransaction(); first >= 0 && len(l.Damage()) == 0 {
+				t.Errorf("bit %#x of byte %d: a transaction is open from offset %d, and no damage is known", bit, at, first)
+			}
+			kill(m)
+		}
+	}
+}

@@ -585,23 +585,28 @@ func (l *Log) reloadProducersLocked(p *producer.StateManager, end int64) error {
 // is lost, consumers can read these batches again. The log must then still know their transactions.
 func (l *Log) reloadProducersBelowLocked(p *producer.StateManager, end, below, recall int64) error {
 	for {
-		// The replay may be the first to reach damage. If that failed a start, the log would be offline, and no repair could reach it.
-		err := l.reloadProducersOnceLocked(p, end, below, recall)
-		corrupt, isCorrupt := errors.AsType[*CorruptBatchError](err)
-		if !isCorrupt {
+		segments := *l.segments.Load()
+		if err := p.TruncateAndReload(segments[0].baseOffset, end, below, l.manager.historyLimit()); err != nil {
+			return err
+		}
+		from := p.EndOffset()
+		err := l.completeProducersLocked(p, end, recall)
+		// The replay verifies no checksums, and nobody else would find the damage that has misled it. After an error the log would be offline.
+		// With a transaction that only seems to be open, readers of committed records would stop before the damage.
+		if isCorruptBatch(err) {
+			from = segments[max(0, segments.floor(from))].baseOffset
+		} else if err != nil || from >= end || p.FirstOpenTransaction() < 0 {
 			return err
 		}
 		known := l.damage.Load()
-		if noteErr := l.noteDamageInFileLocked(corrupt.Path); noteErr != nil || l.damage.Load() == known {
+		if noteErr := l.noteDamageFromLocked(from); noteErr != nil || l.damage.Load() == known {
 			return cmp.Or(noteErr, err)
 		}
 	}
 }
 
-func (l *Log) reloadProducersOnceLocked(p *producer.StateManager, end, below, recall int64) error {
-	if err := p.TruncateAndReload((*l.segments.Load())[0].baseOffset, end, below, l.manager.historyLimit()); err != nil {
-		return err
-	}
+// completeProducersLocked brings a state that has just been loaded from a snapshot up to the offset end.
+func (l *Log) completeProducersLocked(p *producer.StateManager, end, recall int64) error {
 	if err := p.CloseVanishedTxns(l.mayHaveBatchOf); err != nil {
 		return err
 	}
