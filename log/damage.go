@@ -146,7 +146,7 @@ func (l *Log) AcceptedLosses() []OffsetRange {
 	return withoutRange(list.Accepted, OffsetRange{To: l.logStartOffset.Load()})
 }
 
-// noteDamage adds d to the list, logs it, and calls [ManagerOptions.OnDamage]. The caller sets From, To, File, Cause and IsMissing.
+// noteDamage adds d to the list, logs it, and starts the repair. The caller sets From, To, File, Cause and IsMissing.
 // Offsets that are in the list already, or whose loss is accepted, are left out, so noting the same damage again costs nothing.
 //
 // It may be called with or without l.mu, and while the log is loaded. It returns when the list is on the disk. An error only says that
@@ -207,7 +207,11 @@ func (l *Log) AcceptLoss(from, to int64) error {
 
 // changeDamage replaces the list with the result of change, which must not modify the slices that it gets.
 func (l *Log) changeDamage(change func(damageList) damageList) error {
-	isChanged, err := l.swapAndStoreDamage(change)
+	var before []Damage
+	isChanged, err := l.swapAndStoreDamage(func(list damageList) damageList {
+		before = list.Damaged
+		return change(list)
+	})
 	m := l.manager
 	if !isChanged || !m.running.Load() {
 		return err
@@ -215,13 +219,18 @@ func (l *Log) changeDamage(change func(damageList) damageList) error {
 	if notify := m.onRepairNeeded.Load(); notify != nil {
 		(*notify)(l)
 	}
-	if m.opts.OnDamage != nil {
-		m.opts.OnDamage(l)
-	}
-	if m.onRetention.Load() != nil {
+	if m.onRetention.Load() != nil && hasLeft(before, l.Damage()) {
 		go l.WakeReaders() // the caller may hold the log's lock
 	}
 	return err
+}
+
+// hasLeft reports whether a range of before is no longer damaged as a whole, so that readers who wait there may go on.
+func hasLeft(before, after []Damage) bool {
+	return slices.ContainsFunc(before, func(d Damage) bool {
+		_, isThere := slices.BinarySearchFunc(after, d, func(a, b Damage) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+		return !isThere
+	})
 }
 
 func (l *Log) swapAndStoreDamage(change func(damageList) damageList) (isChanged bool, err error) {

@@ -65,9 +65,6 @@ type ManagerOptions struct {
 	evictsNothing   bool                                  // a start on a full disk keeps the logs of deleted topics; see ApplyJournal
 	NoBackground    bool                                  // tests call the Run… methods themselves
 	OnDirFailure    func(dir string, err error, left int) // left is how many directories are still in use; must not block
-	// OnDamage is called after [Log.Damage] of a log has changed: damage was found, repaired or given up. It may be called with the log's
-	// lock held, so it must not block or use the log's other methods. It is not called for what the start finds: see [Manager.Damage].
-	OnDamage func(*Log)
 
 	FS     FS                  // the operating system's files
 	BootID string              // changes when the page cache is lost; the kernel's boot id
