@@ -216,8 +216,8 @@ func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32
 	} else {
 		_, err = l.TruncateTo(early.First, leaderEpoch)
 	}
-	if err != nil {
-		return info, err
+	if err != nil || l.LogEndOffset() < early.First { // the truncation has removed damage too, so the next fetch must begin earlier
+		return l.emptyAppendInfo(), err
 	}
 	return l.AppendAsFollower(records, leaderEpoch)
 }

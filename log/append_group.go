@@ -202,12 +202,13 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	// must commit or discard them. After an error or a duplicate, Prepare has discarded them itself.
 	producers.SetMirrored(a.Options.Mirrored)
 	duplicate, isDuplicate, err := producers.Prepare(a.Options.Origin, &r.Header, r.Batches)
-	if err != nil {
-		return err
-	}
 	if isDuplicate {
 		a.Info.setDuplicate(duplicate)
 		return nil
+	}
+	if err := l.checkNoRetryOfDamage(&r.Header, a.Options.Origin, err); err != nil {
+		producers.Discard()
+		return err
 	}
 	if err := l.checkTransactionLocked(producers, &r.Header, &a.Options); err != nil {
 		producers.Discard()

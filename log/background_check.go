@@ -183,6 +183,11 @@ func (c *backgroundCheck) checkSegment(l *Log, budget int64) (bytes int64) {
 // open that was closed.
 func (l *Log) verifyOnDisk(s *segment, offset int64, walk func(*batchVerifier) error) error {
 	wasOpen := s.open.Load() != nil
+	if wasOpen {
+		if err := l.restoreIfUnlinked(s); err != nil {
+			return err
+		}
+	}
 	v, err := l.openVerifier(s)
 	if err != nil {
 		return err

@@ -98,7 +98,8 @@ type batchScanner struct {
 	start  int64 // file position at which the scan started
 	next   int64 // where the next batch begins
 	window []byte
-	at     int64 // file position of window[0]
+	small  []byte // for checkSmallBatch
+	at     int64  // file position of window[0]
 	filled int
 	whole  bool // the caller reads whole batches, not only their headers
 	header batchHeader
@@ -139,6 +140,19 @@ func (s *batchScanner) batchBytes(buf *[]byte) ([]byte, error) {
 		return nil, err
 	}
 	return b, nil
+}
+
+// checkSmallBatch verifies the checksum of the current batch if it is small. It has then been read together with its header, so that
+// costs little.
+func (s *batchScanner) checkSmallBatch() error {
+	if s.header.size > scanWindow {
+		return nil
+	}
+	batch, err := s.batchBytes(&s.small)
+	if err == nil && protocol.CheckCRC(batch) != nil {
+		return &CorruptBatchError{Path: s.path, Pos: s.header.pos, Err: protocol.ErrBatchCRC}
+	}
+	return err
 }
 
 // scan moves to the next batch and reports whether there is one.

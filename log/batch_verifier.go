@@ -328,6 +328,10 @@ func (v *batchVerifier) isEpochDisputed(h batchHeader) bool {
 		if i < len(entries) {
 			v.epochOffsets.To = entries[i].StartOffset
 		}
+		// Epochs never fall. A start that has believed a raised epoch in the first batch has dropped its entry at the next batch.
+		if i == 0 && len(entries) > 0 && h.epoch > entries[0].Epoch {
+			v.epoch, v.epochOffsets = entries[0].Epoch, OffsetRange{}
+		}
 	}
 	return v.epoch >= 0 && v.epoch != h.epoch
 }

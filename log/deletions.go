@@ -89,7 +89,7 @@ func (d *dataDir) removeDueFiles(now time.Time) error {
 		var err error
 		if x.name == "" {
 			err = x.log.fs().RemoveAll(path)
-		} else {
+		} else if err = x.log.flushRetentionBeforeRemoval(); err == nil {
 			err = removeIfExists(x.log.fs(), path)
 		}
 		if vfs.IsDiskError(err) {
@@ -103,6 +103,18 @@ func (d *dataDir) removeDueFiles(now time.Time) error {
 		}
 		x.failureLogged, x.due = true, now.Add(deletionRetry)
 		d.deletions.add(x)
+	}
+	return nil
+}
+
+// flushRetentionBeforeRemoval is called before a renamed file is removed. Until the leader epochs are written, only such files tell a start
+// that the oldest segments were deleted and are not lost. A full disk cannot wait for that, because the removal is what makes room.
+func (l *Log) flushRetentionBeforeRemoval() error {
+	if !l.isRetentionUnflushed.Load() || l.Err() != nil {
+		return nil
+	}
+	if err := l.flushRetention(); !vfs.IsDiskFull(err) && l.Err() == nil {
+		return err
 	}
 	return nil
 }

@@ -320,7 +320,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 			s.txnIndex.Store(index.OpenTxn(l.fs(), s.path(r.dir, txnIndexSuffix)))
 		}
 	}
-	for _, name := range r.deletedLogs {
+	for _, name := range r.deletedLogs[min(1, len(r.deletedLogs)):] { // replaceMissingFirstSegment removes the oldest
 		if err := r.removeLeftover(name); err != nil {
 			return err
 		}

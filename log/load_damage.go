@@ -125,8 +125,9 @@ func (r *logLoad) isGapLoss(s *segment, end, next int64) bool {
 		return true
 	case r.gapsBelow >= 0:
 		// A truncation lowers gapsBelow and the recovery point before it removes the later segments, so a kill can leave their gaps
-		// behind. It has voided the progress note by then.
-		return next > r.gapsAllowedBelow() && (r.clean || mayLackWrites || r.note != nil || end < r.syncedEnd())
+		// behind. It has voided the progress note by then, and all such gaps lie below the dense offset.
+		mayBeTruncation := !r.clean && !mayLackWrites && r.note == nil && end >= r.syncedEnd() && next <= r.denseFrom
+		return next > r.gapsAllowedBelow() && !mayBeTruncation
 	}
 	// If it is unknown which gaps are losses, an empty segment counts as one unless compaction may have left it.
 	return mayLackWrites && next > r.recoveryPoint && s.size.Load() == 0 && !r.compacted && !r.log.config.Load().Compact
@@ -196,11 +197,26 @@ var errMissingBatches = errors.New("a segment file is missing or too short")
 func (r *logLoad) replaceMissingFirstSegment() error {
 	l := r.log
 	start := max(r.logStart, 0)
-	// The leader epochs begin where the log began. After a crash, they may lag behind retention.
+	// The leader epochs begin where the log began. A young log may have them only in its progress note.
 	entries := r.epochs.Entries()
 	knowsStart := len(entries) > 0 && r.epochs.WasVerified()
+	if len(entries) == 0 && r.note != nil {
+		entries, knowsStart = r.note.epochs, len(r.note.epochs) > 0
+	}
 	if knowsStart {
 		start = max(start, entries[0].StartOffset)
+	}
+	// After a crash, the epochs may lag behind retention. A file that retention has renamed shows that. It stays until the start has
+	// written the epochs, because another crash may come first.
+	mayBeRetention := false
+	if len(r.deletedLogs) > 0 {
+		base, _, _ := parseSegmentName(r.deletedLogs[0])
+		mayBeRetention = !r.clean && len(r.segments) > 0 && max(base, start) < r.segments[0].baseOffset
+		if mayBeRetention {
+			l.location.Load().dir.scheduleDeletion(l, r.deletedLogs[0], 0)
+		} else if err := r.removeLeftover(r.deletedLogs[0]); err != nil {
+			return err
+		}
 	}
 	if len(r.segments) == 0 {
 		if r.isFirstSegmentInJournal() {
@@ -213,11 +229,10 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 		return err
 	}
 	first := r.segments[0]
-	isEmpty := len(r.segments) == 1 && first.size.Load() == 0 // a stop may not write the epochs of an empty log
-	if !r.keepsEnd || !knowsStart || isEmpty || start >= first.baseOffset {
+	if !r.keepsEnd || !knowsStart || start >= first.baseOffset {
 		return nil
 	}
-	if !r.clean {
+	if mayBeRetention {
 		if !r.hasOrphanIn(0, first.baseOffset) {
 			return nil
 		}

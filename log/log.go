@@ -133,35 +133,37 @@ type Log struct {
 
 	// endVersion is a sequence lock. It is odd while the log end offset and the active segment's size are being changed, so
 	// that readers can retry until they get a matching pair, see [Log.segmentsAndEnd].
-	endVersion        atomic.Uint32
-	truncations       atomic.Uint32 // incremented before and after readable data is truncated
-	truncating        atomic.Bool   // a truncation is in progress, so nothing may be recorded for this log in the progressFile
-	producersSeen     atomic.Bool   // a batch with a producer id was appended, or producers were known at startup
-	nameChanges       atomic.Uint32 // counts file creations and removals that need a sync of the directory
-	syncedNameChanges atomic.Uint32 // value of nameChanges when the last successful directory sync began
-	closed            atomic.Bool
-	dirty             atomic.Bool // the log is queued to have its progress recorded; see progressFile
-	topicID           [2]atomic.Uint64
-	wasShort          bool                      // the start has found a segment missing, or the end of one
-	cutFiles          atomic.Pointer[[]cutFile] // see cut_tail.go
-	hasLeaderAcks     atomic.Bool               // see leader_acks.go
-	topicIDUnreadable bool                      // set during loading, before the log is shared
-	logStartOffset    atomic.Int64
-	leaderStart       atomic.Int64 // on a follower: the local start offset that the leader last reported
-	highWatermark     atomic.Int64
-	logEndOffset      atomic.Int64
-	leaderEpoch       atomic.Int32 // epoch of the current role (leader or follower), see role.go
-	leading           atomic.Bool  // this replica is the leader, and accepts appends from clients
-	leadingMirror     atomic.Bool  // this replica leads a mirrored partition; its log appends as a follower of the source cluster
-	firstUnstable     atomic.Int64 // first offset of the oldest transaction without a marker below the high watermark, or -1
-	recoveryPoint     atomic.Int64 // all batches below are synced, and so are their index entries
-	syncedOffset      atomic.Int64 // all batches below are synced in the log's own files; not below the recovery point
-	durableOffset     atomic.Int64 // like syncedOffset, but also counts batches that are synced only in the directory's [journal]
-	lastFlushMs       atomic.Int64
-	gapsBelow         atomic.Int64 // recovery does not take a gap between segments below this offset for lost data; see gaps.go
-	denseFrom         atomic.Int64 // a gap before a segment that begins above this offset is damage; see dense.go
-	cleanBelow        atomic.Int64 // CompactionBounds.CleanBelow as taken over from the log that this one was copied from
-	removedBelow      atomic.Int64 // see CompactionBounds
+	endVersion           atomic.Uint32
+	truncations          atomic.Uint32 // incremented before and after readable data is truncated
+	truncating           atomic.Bool   // a truncation is in progress, so nothing may be recorded for this log in the progressFile
+	producersSeen        atomic.Bool   // a batch with a producer id was appended, or producers were known at startup
+	nameChanges          atomic.Uint32 // counts file creations and removals that need a sync of the directory
+	syncedNameChanges    atomic.Uint32 // value of nameChanges when the last successful directory sync began
+	closed               atomic.Bool
+	dirty                atomic.Bool // the log is queued to have its progress recorded; see progressFile
+	topicID              [2]atomic.Uint64
+	wasShort             bool                      // the start has found a segment missing, or the end of one
+	cutFiles             atomic.Pointer[[]cutFile] // see cut_tail.go
+	hasLeaderAcks        atomic.Bool               // see leader_acks.go
+	topicIDUnreadable    bool                      // set during loading, before the log is shared
+	logStartOffset       atomic.Int64
+	leaderStart          atomic.Int64 // on a follower: the local start offset that the leader last reported
+	highWatermark        atomic.Int64
+	logEndOffset         atomic.Int64
+	leaderEpoch          atomic.Int32 // epoch of the current role (leader or follower), see role.go
+	leading              atomic.Bool  // this replica is the leader, and accepts appends from clients
+	leadingMirror        atomic.Bool  // this replica leads a mirrored partition; its log appends as a follower of the source cluster
+	firstUnstable        atomic.Int64 // first offset of the oldest transaction without a marker below the high watermark, or -1
+	recoveryPoint        atomic.Int64 // all batches below are synced, and so are their index entries
+	syncedOffset         atomic.Int64 // all batches below are synced in the log's own files; not below the recovery point
+	durableOffset        atomic.Int64 // like syncedOffset, but also counts batches that are synced only in the directory's [journal]
+	lastFlushMs          atomic.Int64
+	gapsBelow            atomic.Int64                    // recovery does not take a gap between segments below this offset for lost data; see gaps.go
+	unreplayed           atomic.Pointer[unreplayedRange] // nil unless the producer state was loaded without damaged batches
+	isRetentionUnflushed atomic.Bool                     // the file of leader epochs may still cover deleted segments
+	denseFrom            atomic.Int64                    // a gap before a segment that begins above this offset is damage; see dense.go
+	cleanBelow           atomic.Int64                    // CompactionBounds.CleanBelow as taken over from the log that this one was copied from
+	removedBelow         atomic.Int64                    // see CompactionBounds
 
 	mu        sync.Mutex             // serializes append, roll, truncation, retention; only truncation holds it during fsync
 	producers *producer.StateManager // nil until needed

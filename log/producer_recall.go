@@ -22,10 +22,20 @@ const (
 // batch, which is all that Apache Kafka restores for any producer.
 func (l *Log) reloadRecentProducerBatches(p *producer.StateManager, segments segmentList, below, size int64) error {
 	err := p.RecallBatches(func(see func(*protocol.RecordBatch)) error { return l.scanTail(segments, below, size, see) })
-	if isCorruptBatch(err) {
-		return nil // not fatal here: a read of that batch will report the corruption
+	if !isCorruptBatch(err) {
+		return err
 	}
-	return err
+	first := segments.floor(below - 1)
+	for ; first > 0 && size > segments[first].size.Load(); first-- {
+		size -= segments[first].size.Load()
+	}
+	defer l.noteUnreplayed(segments[first].baseOffset, below)
+	return p.RecallBatches(func(see func(*protocol.RecordBatch)) error {
+		return l.scanProducerBatches(segments, segments[first].baseOffset, below, func(_ *segment, h *protocol.RecordBatch, _ []byte) error {
+			see(h)
+			return nil
+		})
+	})
 }
 
 // scanTail calls the callback for each batch in roughly the last size bytes that precede the offset in the argument below.
@@ -95,6 +105,9 @@ func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.R
 		if err != nil || !ok {
 			return err
 		}
+		if err := scan.checkSmallBatch(); err != nil {
+			return err
+		}
 		if scan.header.magic >= 2 {
 			see(&scan.batch)
 		}
@@ -104,6 +117,10 @@ func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.R
 // mayHaveBatchOf reports whether the offsets from from up to end have a batch of a producer, or a damaged batch, which may
 // be one.
 func (l *Log) mayHaveBatchOf(producerID, from, end int64) (bool, error) {
+	// If neither compaction nor retention has reached the offset, a batch that is not there is lost, and a repair will bring it back.
+	if from >= max(l.denseOffset(), (*l.segments.Load())[0].baseOffset) || l.damageErrorIn(from, end) != nil {
+		return true, nil
+	}
 	err := l.scanRange(*l.segments.Load(), from, end, func(_ *segment, scan *batchScanner) error {
 		if scan.header.magic >= 2 && scan.batch.ProducerID == producerID {
 			return errFound

@@ -384,6 +384,11 @@ func (r *segmentRecovery) checkAgainstNextBatch(scan *batchScanner, next int64) 
 		return h.lastOffset+1 != r.knownEnd, nil
 	}
 	if h.end() == scan.end {
+		// A sync always ends with a batch, so it cannot have ended in a gap. In an older segment, compaction may have removed that batch.
+		synced, isLast := r.load.syncedEnd(), r.segment == r.load.segments.active()
+		if isLast && r.badTail == nil && h.magic >= 2 && r.load.gapsBelow >= 0 && next < synced && synced <= h.lastOffset && next < h.baseOffset {
+			return false, offsetConflictError(scan.path, h, "the log was synced up to", synced)
+		}
 		return false, nil
 	}
 	b, err := scan.peekHeader(h.end())
@@ -481,29 +486,49 @@ func (l *Log) replayProducers(p *producer.StateManager, segments segmentList, fr
 	var index missingTxnAppender
 	var buf []byte
 	limit := l.manager.historyLimit()
-	return l.scanAroundHoles(segments, from, end, func(s *segment, scan *batchScanner) (err error) {
-		if scan.header.magic < 2 || !scan.batch.HasProducerID() {
-			return nil
-		}
+	apply := func(s *segment, h *protocol.RecordBatch, control []byte) error {
 		if index.to.segment != s {
 			index = missingTxnAppender{to: txnAppender{l, s}}
 		}
-		var control []byte
-		if scan.batch.IsControl() {
-			if scan.header.size > largestControlBatch {
-				return &CorruptBatchError{Path: scan.path, Pos: scan.header.pos, Err: protocol.ErrBatchLength}
+		if _, _, err := p.Prepare(OriginReplication, h, control); err != nil {
+			return &CorruptBatchError{Path: s.path(l.Dir(), logSuffix), Err: err}
+		}
+		err := p.Commit(h.NextOffset(), &index)
+		p.NoteHistory(p.EndOffset(), limit)
+		return err
+	}
+	defer l.noteUnreplayed(from, end)
+	next := from
+	err := l.scanAroundHoles(segments, from, end, func(s *segment, scan *batchScanner) (err error) {
+		// A damaged header would make the state miss a batch, and a retry of that batch would be stored again. A gap is a sign of that.
+		if scan.header.magic >= 2 && scan.header.baseOffset > next {
+			return errNoBatch
+		}
+		if err := scan.checkSmallBatch(); err != nil {
+			return err
+		}
+		if scan.header.magic >= 2 && scan.batch.HasProducerID() {
+			var control []byte
+			if scan.batch.IsControl() {
+				if scan.header.size > largestControlBatch {
+					return &CorruptBatchError{Path: scan.path, Pos: scan.header.pos, Err: protocol.ErrBatchLength}
+				}
+				if control, err = scan.batchBytes(&buf); err != nil {
+					return err
+				}
 			}
-			if control, err = scan.batchBytes(&buf); err != nil {
+			if err := apply(s, &scan.batch, control); err != nil {
 				return err
 			}
 		}
-		if _, _, err := p.Prepare(OriginReplication, &scan.batch, control); err != nil {
-			return &CorruptBatchError{Path: scan.path, Pos: scan.header.pos, Err: err}
-		}
-		err = p.Commit(scan.header.lastOffset+1, &index)
-		p.NoteHistory(p.EndOffset(), limit)
-		return err
+		next = scan.header.lastOffset + 1
+		return nil
 	})
+	if !isCorruptBatch(err) && (err != nil || next >= end) {
+		return err
+	}
+	// A log that cannot be loaded cannot be repaired either. So the replay goes on behind the damage, and the repair corrects the state.
+	return l.scanProducerBatches(segments, next, end, apply)
 }
 
 // missingTxnAppender appends aborted transactions to a transaction index, and compares those that it already contains. After a crash,

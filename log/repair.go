@@ -89,7 +89,9 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 	}
 	// A start reads the end of a log to rebuild the producer state, and had to do so without the damaged batches. If there are no bad
 	// bytes, an earlier attempt may have installed other batches and then failed.
-	mayMislead := !isOriginal || !cuts[0].hasBadBytes || slices.ContainsFunc(l.Damage(), func(d Damage) bool {
+	unreplayed := l.unreplayed.Load()
+	wasPassed := unreplayed != nil && unreplayed.From < r.to && r.from < unreplayed.To
+	mayMislead := !isOriginal || !cuts[0].hasBadBytes || wasPassed || slices.ContainsFunc(l.Damage(), func(d Damage) bool {
 		return d.From < r.to && d.To > r.from && (d.MayLackAborts || !d.Found.After(l.manager.runningSince))
 	})
 	if isOriginal && r.isInTimeIndex(cuts[0].segment) {

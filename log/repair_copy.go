@@ -125,6 +125,9 @@ func (r *replacement) lacksError(lacked OffsetRange) error {
 func (r *replacement) checkHistory(c *Copy, end int64) error {
 	l := r.log
 	last := l.LogEndOffset() - 1
+	if c.LastOffset > c.AnchorOffset && c.LastEpoch >= 0 && l.EpochForOffset(min(c.LastOffset, last)) == c.LastEpoch {
+		c.AnchorOffset, c.AnchorEpoch = c.LastOffset, c.LastEpoch
+	}
 	own := l.EpochForOffset(min(c.AnchorOffset, last))
 	if (own >= 0 && own != c.AnchorEpoch) || c.AnchorOffset < c.Next-1 {
 		return &NoCopyError{Reason: fmt.Sprintf("its record at offset %d is from leader epoch %d, not %d", c.AnchorOffset, c.AnchorEpoch, own)}
@@ -182,10 +185,6 @@ func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
 	if h.lastOffset < r.next || h.baseOffset >= c.Next || (h.baseOffset < r.next && !isFirst) || h.baseOffset < (*l.segments.Load())[0].baseOffset {
 		return errBatchOffsets
 	}
-	// An earlier release of Barnabas decrypts what it sends in response to a Fetch.
-	if l.Config().SealedOnly && !h.isSealed {
-		return errNotSealed
-	}
 	if err := l.checkHasKey(batch); err != nil {
 		return err
 	}
@@ -196,8 +195,15 @@ func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
 	if l.EpochForOffset(c.AnchorOffset) < 0 && h.epoch <= c.AnchorEpoch {
 		return nil // the log has lost its epochs, and checkHistory has made sure that the batch is committed
 	}
-	// See mayLackEpoch in checkHistory. The anchor after the damage has proved the history, so the source knows better.
-	if c.AnchorOffset >= end && own == l.EpochForOffset(end-1) && own < h.epoch && h.epoch <= l.EpochForOffset(end) {
+	// This log may have learned of an epoch too late, because its first batches were damaged or compacted. If the anchor is from that epoch
+	// or a later one, it has proved the history, and the source knows better.
+	_, ownEnd := l.EndOffsetForEpoch(own)
+	if own < 0 {
+		ownEnd = end
+	}
+	isLate := h.epoch <= l.EpochForOffset(ownEnd)
+	isInOrder := len(r.epochs) == 0 || r.epochs[len(r.epochs)-1].Epoch <= h.epoch
+	if own < h.epoch && h.epoch <= c.AnchorEpoch && isLate && isInOrder {
 		r.hasNewEpochs = true
 		return nil
 	}

@@ -95,7 +95,11 @@ func (r *replacement) addEpochs() error {
 		if err != nil {
 			return err
 		}
-		epochs.ReplaceRange(slices.DeleteFunc(r.epochs, func(e EpochEntry) bool { return e.Epoch < 0 }), r.to)
+		all := slices.DeleteFunc(slices.Concat(epochs.Entries(), r.epochs), func(e EpochEntry) bool { return e.Epoch < 0 })
+		slices.SortFunc(all, func(a, b EpochEntry) int {
+			return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.StartOffset, b.StartOffset))
+		})
+		epochs.SetEntries(slices.CompactFunc(all, func(a, b EpochEntry) bool { return a.Epoch == b.Epoch }))
 		return l.writeEpochs(true)
 	})
 }

@@ -26,6 +26,7 @@ type producerReplay struct {
 	isPartial bool
 	// openAtDamage is the first offset of the oldest transaction that was open when the replay reached other damage, or math.MaxInt64.
 	openAtDamage int64
+	isComplete   bool // the replay knows of all batches that the log has ever had
 	isBlocked    bool // the replay has passed other damage
 }
 
@@ -48,11 +49,12 @@ func (r *replacement) beginReplay() (*producerReplay, error) {
 	}
 	segments := *l.segments.Load()
 	p.offset = segments[0].baseOffset
+	p.isComplete = p.offset == 0 && !r.isCompacted()
 	for _, at := range slices.Backward(p.state.Snapshots()) {
 		if at > r.from || at < p.offset || p.state.LoadSnapshot(at, l.manager.historyLimit()) != nil {
 			continue
 		}
-		p.offset = at
+		p.offset, p.isComplete = at, !r.isCompacted()
 		if err := p.state.CloseVanishedTxns(l.mayHaveBatchOf); err != nil && !isCorruptBatch(err) && !errors.Is(err, ErrDamaged) {
 			return nil, err
 		}
@@ -138,18 +140,27 @@ func (p *producerReplay) correctLocked(s *segment, from int64, isAtEnd, isDoubte
 		if at > from && at < p.offset { // it was taken during the replay
 			err = errors.Join(err, live.RemoveSnapshot(at))
 		} else if at == p.offset {
-			if isRight = p.state.ConfirmsSnapshot(now); !isRight {
+			if isRight = p.state.ConfirmsSnapshot(now, p.isComplete); !isRight {
 				err = errors.Join(err, live.RewriteSnapshot(p.state))
 			}
 		}
 	}
 	if err != nil || !isAtEnd {
-		return isRight && p.offset >= p.to, err
+		// A snapshot has only the last batch of each producer. A start has looked for the others near the end of the log, and may have
+		// missed them because of the damage. So near the end, the replay goes on, and its state replaces that of the log.
+		segments := *l.segments.Load()
+		isNearEnd := segments[max(0, segments.floor(p.offset)):].size() <= recallSizeAfterCrash
+		unreplayed := l.unreplayed.Load()
+		wasPassed := unreplayed != nil && unreplayed.From < p.to && p.from < unreplayed.To
+		return isRight && p.offset >= p.to && !isNearEnd && !wasPassed, err
 	}
-	if isDoubted || !p.state.Confirms(live, now) {
+	if isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {
 		p.state.SetSnapshots(live.Snapshots())
 		p.state.OnLogStart(l.LocalStartOffset())
 		l.producers = p.state
+		if r := l.unreplayed.Load(); r != nil && len(withoutDamage(l.Damage(), OffsetRange{p.from, p.to})) == 0 {
+			l.unreplayed.Store(nil)
+		}
 		if !p.state.IsEmpty() {
 			l.producersSeen.Store(true)
 			l.location.Load().dir.queueForProgressNote(l)
@@ -272,4 +283,72 @@ func (p *producerReplay) correctTxnIndexLocked(s *segment, from int64) error {
 		return nil
 	}
 	return l.replaceTxnIndexLocked(s, entries)
+}
+
+// scanProducerBatches calls see for the intact batches with a producer id among the offsets [from, to). It notes the bad bytes between
+// them as damage. Unlike [Log.scanRange], it reads and verifies all records.
+func (l *Log) scanProducerBatches(segments segmentList, from, to int64, see func(*segment, *protocol.RecordBatch, []byte) error) error {
+	for i := max(segments.floor(from), 0); i < len(segments) && segments[i].baseOffset < to; i++ {
+		s, size, limit := segments[i], segments[i].size.Load(), max(to, l.LogEndOffset())
+		if i+1 < len(segments) {
+			limit = segments[i+1].baseOffset
+		}
+		walk, err := l.walkIntactBatches(s, size, limit, from-1)
+		if err != nil {
+			return err
+		}
+		for pos, next := walk.scan.pos, s.baseOffset; err == nil && next < to; pos, next = walk.header.end(), walk.header.lastOffset+1 {
+			if !walk.next() {
+				if err = walk.err; err == nil && pos < size {
+					_ = l.noteBadBytes(s, OffsetRange{next, limit}) // it is known even if it cannot be stored
+				}
+				break
+			}
+			h := &walk.header
+			if pos < h.pos {
+				_ = l.noteBadBytes(s, OffsetRange{next, h.baseOffset})
+			}
+			full, parseErr := protocol.ParseRecordBatch(walk.batch)
+			if parseErr == nil && h.magic >= 2 && full.HasProducerID() && h.lastOffset >= from && h.baseOffset < to {
+				err = see(s, &full, walk.batch)
+			}
+		}
+		walk.close()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// noteUnreplayed is called after the producer state has been loaded from the offsets [from, to), some of which may be damaged.
+func (l *Log) noteUnreplayed(from, to int64) {
+	if l.damageErrorIn(from, to) == nil {
+		return
+	}
+	if before := l.unreplayed.Load(); before != nil {
+		from, to = min(from, before.From), max(to, before.To)
+	}
+	l.unreplayed.Store(&unreplayedRange{OffsetRange{from, to}, l.manager.nowMs()})
+}
+
+// unreplayedRange is offsets with damage that the producer state has passed when it was loaded.
+type unreplayedRange struct {
+	OffsetRange
+	loadedMs int64
+}
+
+// checkNoRetryOfDamage returns an error that the producer retries, if its batch may be a retry of one that the producer state lacks because
+// of damage. Until the repair, such a batch would be stored twice, or would be rejected as out of order. prepareErr is the result of the
+// check of its sequence. A batch that was made after the state was loaded is no such retry, so new writes go on.
+func (l *Log) checkNoRetryOfDamage(h *protocol.RecordBatch, origin AppendOrigin, prepareErr error) error {
+	r := l.unreplayed.Load()
+	if r == nil || origin != OriginClient || !h.HasProducerID() {
+		return prepareErr
+	}
+	mayBeRetry := (prepareErr == nil && h.MaxTimestamp <= r.loadedMs) || errors.Is(prepareErr, protocol.ErrOutOfOrderSequenceNumber)
+	if damage := l.damageErrorIn(r.From, r.To); damage != nil && mayBeRetry {
+		return damage
+	}
+	return prepareErr
 }

@@ -16,8 +16,12 @@ type Copy struct {
 	Next    int64
 	// The replica's record at AnchorOffset is from the leader epoch AnchorEpoch. Two logs that have the same epoch at one offset have the same
 	// history up to there. AnchorOffset is at least Next-1.
-	AnchorOffset  int64
-	AnchorEpoch   int32
+	AnchorOffset int64
+	AnchorEpoch  int32
+	// LastOffset and LastEpoch are a second anchor, as late in the log as possible. A copy of a compacted log learns of an epoch only at its
+	// first surviving batch, so two logs of one history can differ at an offset that one of them lacks.
+	LastOffset    int64
+	LastEpoch     int32
 	HighWatermark int64
 	Bounds        CompactionBounds
 }
@@ -37,7 +41,7 @@ func (l *Log) ReadCopy(wanted OffsetRange, maxBytes int) (Copy, error) {
 			return Copy{}, nil
 		}
 		c.Has = runs[0]
-		data, err := l.ReadLocal(c.Has.From, maxBytes, UpToLogEnd, true)
+		data, err := l.ReadVerified(c.Has.From, maxBytes, UpToLogEnd)
 		if errors.Is(err, ErrDamaged) && !slices.Equal(runs, l.withoutHoles(runs)) {
 			continue // the read has found new damage, and the replica may still have other offsets
 		}
@@ -58,6 +62,7 @@ func (l *Log) ReadCopy(wanted OffsetRange, maxBytes int) (Copy, error) {
 		c.Batches = batchesBelow(c.Batches, c.Next)
 		c.AnchorOffset = min(wanted.To, end-1)
 		c.AnchorEpoch = l.EpochForOffset(c.AnchorOffset)
+		c.LastOffset, c.LastEpoch = end-1, l.EpochForOffset(end-1)
 		// Compaction may run during the read. A CleanBelow that is too low is safe, and so is a RemovedBelow that is too high.
 		c.Bounds = CompactionBounds{CleanBelow: cleanBelow, RemovedBelow: min(l.CompactionBounds().RemovedBelow, end)}
 		if seen.truncating || l.truncations.Load() != seen.truncations {
@@ -104,12 +109,15 @@ func batchesBelow(batches []byte, offset int64) []byte {
 func CopyOfFetch(wanted OffsetRange, batches []byte, highWatermark int64) Copy {
 	c := Copy{HighWatermark: highWatermark, Bounds: CompactionBounds{RemovedBelow: highWatermark}}
 	whole := int64(0)
-	for c.Next <= wanted.To {
+	for {
 		h, err := parseBatchHeader(batches[whole:], whole)
 		if err != nil || h.end() > int64(len(batches)) {
 			break
 		}
-		whole, c.Next, c.AnchorOffset, c.AnchorEpoch = h.end(), h.lastOffset+1, h.lastOffset, h.epoch
+		if c.Next <= wanted.To {
+			c.Next, c.AnchorOffset, c.AnchorEpoch = h.lastOffset+1, h.lastOffset, h.epoch
+		}
+		whole, c.LastOffset, c.LastEpoch = h.end(), h.lastOffset, h.epoch
 	}
 	if whole == 0 {
 		return Copy{}

@@ -357,3 +357,142 @@ func TestFollowerReachesAnEndThatIsGivenUp(t *testing.T) {
 		t.Errorf("the follower ends at %d, want 18", follower.LogEndOffset())
 	}
 }
+
+func (r *repairedReplica) remove(base int64, suffixes ...string) {
+	for _, suffix := range suffixes {
+		r.fsys.disk.Remove(r.Dir() + "/" + segmentName(base, suffix))
+	}
+	r.fsys.disk.SyncNames()
+}
+
+// readAndRepair reads the whole log, and repairs the damage at which it stops. It returns how often that was.
+func (r *repairedReplica) readAndRepair(source *repairedReplica) (repairs int) {
+	r.t.Helper()
+	for next := int64(0); next < r.LogEndOffset(); {
+		data, err := r.ReadLocal(next, 1, UpToLastStable, true)
+		if damage, ok := errors.AsType[*DamageError](err); ok && repairs < 5 {
+			noError(r.t, r.repairFrom(source, OffsetRange{damage.From, damage.To}))
+			repairs++
+			continue
+		}
+		noError(r.t, err)
+		data.Region.Release()
+		next = max(data.NextOffset, next+1)
+	}
+	return repairs
+}
+
+func TestSegmentThatIsLostDuringACrashIsRepaired(t *testing.T) {
+	batches := plainBatches(t, 18)
+	source := newRepairedReplica(t, false, batches...)
+	for name, damage := range map[string]func(*repairedReplica){
+		"the first is missing": func(r *repairedReplica) { r.remove(0, segmentSuffixes...) },
+		"the second is short": func(r *repairedReplica) {
+			f, _ := r.fsys.disk.OpenFile((*r.segments.Load())[1].path(r.Dir(), logSuffix), os.O_RDWR, 0)
+			f.Truncate(int64(len(batches[5])))
+			f.Sync()
+		},
+	} {
+		for _, boot := range []string{"boot-1", "boot-2"} {
+			for _, checkpointAt := range []int{3, 7, 12, 18} {
+				t.Run(fmt.Sprint(name, ", ", boot, ", checkpoint at ", checkpointAt), func(t *testing.T) {
+					r := newRepairedReplica(t, false, batches[:checkpointAt]...)
+					dir := r.location.Load().dir
+					noError(t, dir.recoveryPoints.write())
+					for _, b := range batches[checkpointAt:] {
+						r.add(b)
+					}
+					noError(t, r.Flush())
+					damage(r)
+					r.start(r.fsys.disk.AfterKill(), boot)
+					if r.LogEndOffset() < 18 && r.LocalStartOffset() == 0 && checkpointAt < 12 {
+						return // it looks like a torn tail, which a follower fetches again
+					}
+					r.readAndRepair(source)
+					r.want(batches...)
+				})
+			}
+		}
+	}
+}
+
+func TestRemovedSegmentIsRestoredWhileItIsOpen(t *testing.T) {
+	batches := plainBatches(t, 8)
+	r := newRepairedReplica(t, false, batches...)
+	for _, s := range *r.segments.Load() {
+		r.remove(s.baseOffset, logSuffix)
+		noError(t, r.verifyOnDisk(s, s.baseOffset, func(*batchVerifier) error { return nil }))
+	}
+	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+	r.want(batches...)
+}
+
+// This replica has copied a compacted log, so it has learned of epoch 1 only at offset 3.
+func TestRepairOfACopyThatHasLearnedOfAnEpochLate(t *testing.T) {
+	all := [][]byte{keyedAt(t, 0, 0, "a", "1"), keyedAt(t, 1, 0, "b", "1"), keyedAt(t, 2, 1, "c", "1"), keyedAt(t, 3, 1, "c", "2")}
+	source := newRepairedReplica(t, true, all...)
+	r := newRepairedReplica(t, true, all[0], all[1], all[3])
+	r.zero(1, OffsetRange{1, 3})
+	noError(t, r.repairFrom(source, OffsetRange{1, 3}))
+	r.want(all...)
+	if got, want := r.epochs.Load().Entries(), source.epochs.Load().Entries(); !slices.Equal(got, want) {
+		t.Errorf("the epochs are %v, want %v", got, want)
+	}
+}
+
+func TestRetryOfADamagedBatchIsNotStoredTwice(t *testing.T) {
+	var all [][]byte
+	for i := range int32(3) {
+		b := inEpochZero(idempotentBatch(t, int64(7+i), 0))
+		binary.BigEndian.PutUint64(b, uint64(i))
+		all = append(all, b)
+	}
+	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
+	noError(t, r.location.Load().dir.recoveryPoints.write())
+	r.zero(1, OffsetRange{1, 2})
+	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+	retry := func() (AppendInfo, error) {
+		return appendAsLeader(r.Log, idempotentBatch(t, 8, 0), AppendOptions{RequestVersion: 9, LeaderEpoch: repairTestEpoch + 1})
+	}
+	if info, err := retry(); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("before the repair: %+v, %v", info, err)
+	}
+	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
+	if info, err := retry(); err != nil || !info.Duplicate || info.FirstOffset != 1 {
+		t.Errorf("after the repair: %+v, %v", info, err)
+	}
+}
+
+func TestRaisedOffsetOfTheLastBatchIsDamageAfterAPowerCut(t *testing.T) {
+	batches := plainBatches(t, 8)
+	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+	noError(t, r.location.Load().dir.recoveryPoints.write())
+	r.flip(7, 6)
+	noError(t, r.clearDamage(0, 8)) // it is not found yet
+	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+	if end := r.LogEndOffset(); end != 8 {
+		t.Fatalf("the log ends at %d", end)
+	}
+	noError(t, r.repairFrom(source, OffsetRange{7, 8}))
+	r.want(batches...)
+}
+
+func TestTransactionInAMissingSegmentStaysOpen(t *testing.T) {
+	batches := append([][]byte{transactionalBatch(t, 0, 7, 0)}, plainBatches(t, 7)[1:]...)
+	r := newRepairedReplica(t, false, batches...)
+	r.remove(0, segmentSuffixes...)
+	r.start(r.fsys.disk.AfterKill(), "boot-1")
+	if stable := r.LastStableOffset(); stable != 0 {
+		t.Errorf("the last stable offset is %d, with the damage %v", stable, r.Damage())
+	}
+}
+
+func TestFetchedBatchDoesNotFollowTheGapOfTruncatedDamage(t *testing.T) {
+	r := newRepairedReplica(t, false, plainBatches(t, 4)...)
+	r.flip(2, 70)
+	longer, err := protocol.AppendBatch(nil, protocol.BatchOptions{BaseOffset: 3}, protocol.Record{}, protocol.Record{})
+	noError(t, err)
+	if _, err := r.AppendFetched(longer, 0, repairTestEpoch); err != nil || r.LogEndOffset() != 2 {
+		t.Errorf("the log ends at %d: %v", r.LogEndOffset(), err)
+	}
+}

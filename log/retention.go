@@ -44,7 +44,7 @@ func (l *Log) deleteSegments(deleteLocked func() (int, error)) (int, error) {
 		l.WakeReaders()
 	}
 	if err == nil && n > 0 {
-		err = l.deferFlushIfDiskFull(l.flushTo((*l.segments.Load())[0].baseOffset))
+		err = l.deferFlushIfDiskFull(l.flushRetention())
 	}
 	if now, needed := logStartOf(l); err == nil && needed && now > start { // a segment could not be renamed
 		err = l.deferFlushIfDiskFull(l.location.Load().dir.logStarts.writeIfStale())
@@ -53,6 +53,18 @@ func (l *Log) deleteSegments(deleteLocked func() (int, error)) (int, error) {
 		return n, l.fail("delete segments", err)
 	}
 	return n, nil
+}
+
+// flushRetention makes the deletion of the oldest segments durable, and writes the leader epochs without them.
+func (l *Log) flushRetention() error {
+	start := l.LocalStartOffset()
+	err := l.flushTo((*l.segments.Load())[0].baseOffset)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil && l.LocalStartOffset() == start {
+		l.isRetentionUnflushed.Store(false)
+	}
+	return err
 }
 
 // OnRetention sets the function that is called, with no lock held, when retention has raised the start offset of a log. It must not
@@ -198,6 +210,7 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, 
 	if err := l.raiseLogStartLocked(segments[n].baseOffset, "segment deletion"); err != nil {
 		return 0, err
 	}
+	l.isRetentionUnflushed.Store(true)
 	n, err = l.deleteOldestLocked(segments[:n], producers, reason)
 	if err == nil && isCheckpointed {
 		// Without these segments the log start offset needs no checkpoint entry, and any goroutine may write a checkpoint

@@ -250,6 +250,7 @@ func (l *Log) invalidateSyncRecordsAbove(offset int64) error {
 		return err
 	}
 	gapsBelow, recoveryPoint := l.gapsBelow.Load(), l.recoveryPoint.Load()
+	l.allowGapsBelow(gapsBelow) // a kill can leave the later segments behind
 	l.gapsBelow.Store(min(gapsBelow, offset))
 	l.recoveryPoint.Store(min(recoveryPoint, offset))
 	if offset < max(recoveryPoint, gapsBelow) {

@@ -20,6 +20,8 @@ type ReplicaCopy struct {
 	Next          int64  `json:"next"`
 	AnchorOffset  int64  `json:"anchorOffset"`
 	AnchorEpoch   int32  `json:"anchorEpoch"`
+	LastOffset    int64  `json:"lastOffset"`
+	LastEpoch     int32  `json:"lastEpoch"`
 	HighWatermark int64  `json:"highWatermark"`
 	CleanBelow    int64  `json:"cleanBelow"`
 	RemovedBelow  int64  `json:"removedBelow"`

@@ -49,6 +49,9 @@ func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, fe
 			return nil // all batches match; the comparison continues with the next response
 		}
 		err = p.truncateFollowerLog(l, p.compared, p.leaderEpoch)
+		if l.LogEndOffset() < p.compared {
+			rest = nil // the truncation has removed damage too, and these batches would follow a gap
+		}
 		p.compared = -1
 		return err
 	})

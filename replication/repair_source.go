@@ -48,7 +48,7 @@ func (m *Manager) ReadCopy(r metadata.CopyRequest) (metadata.ReplicaCopy, error)
 	p.Traffic.ReplicationBytesOut.Add(int64(len(c.Batches)))
 	return metadata.ReplicaCopy{
 		HasFrom: c.Has.From, HasTo: c.Has.To, Batches: c.Batches, Next: c.Next, AnchorOffset: c.AnchorOffset, AnchorEpoch: c.AnchorEpoch,
-		HighWatermark: c.HighWatermark, CleanBelow: c.Bounds.CleanBelow, RemovedBelow: c.Bounds.RemovedBelow,
+		LastOffset: c.LastOffset, LastEpoch: c.LastEpoch, HighWatermark: c.HighWatermark, CleanBelow: c.Bounds.CleanBelow, RemovedBelow: c.Bounds.RemovedBelow,
 	}, nil
 }
 
@@ -118,7 +118,8 @@ func (s *repairSources) read(ctx context.Context, p *Partition, broker int32, wa
 	}
 	return log.Copy{
 		Has: log.OffsetRange{From: c.HasFrom, To: c.HasTo}, Batches: c.Batches, Next: c.Next, AnchorOffset: c.AnchorOffset, AnchorEpoch: c.AnchorEpoch,
-		HighWatermark: c.HighWatermark, Bounds: log.CompactionBounds{CleanBelow: c.CleanBelow, RemovedBelow: c.RemovedBelow},
+		LastOffset: c.LastOffset, LastEpoch: c.LastEpoch, HighWatermark: c.HighWatermark,
+		Bounds: log.CompactionBounds{CleanBelow: c.CleanBelow, RemovedBelow: c.RemovedBelow},
 	}, err
 }
 
@@ -127,6 +128,10 @@ const debuggingReplica = -2
 
 // fetchCopy reads from a broker of Apache Kafka. That needs the permission to read the topic, and gets only committed records.
 func fetchCopy(ctx context.Context, conn RepairConnection, p *Partition, wanted log.OffsetRange) (log.Copy, error) {
+	if l, err := p.Log(); err != nil || l.Config().Cipher != nil {
+		// The broker is an earlier release of Barnabas, which would send the records decrypted.
+		return log.Copy{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "it has to be upgraded before it can send encrypted records")
+	}
 	asked := kmsg.NewFetchRequestTopicPartition()
 	asked.Partition, asked.FetchOffset, asked.PartitionMaxBytes = p.Partition, wanted.From, copyBytes
 	r := kmsg.NewPtrFetchRequest()

@@ -1,0 +1,68 @@
+package log
+
+import (
+	"errors"
+	"io"
+	"os"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+)
+
+// restoreIfUnlinked writes the file of an open segment again if it has been removed. Reads still work until the segment is closed, so the
+// loss would otherwise show only later, when this copy is gone.
+func (l *Log) restoreIfUnlinked(s *segment) error {
+	path := s.path(l.Dir(), logSuffix)
+	if _, err := l.fs().Stat(path); !isNotExist(err) || s.size.Load() == 0 {
+		return nil
+	}
+	o, truncations, err := l.endAppendsIfUnlinked(s, path)
+	if o == nil {
+		return err
+	}
+	defer o.file.release()
+	temporary := path + ".tmp"
+	f, err := l.fs().OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	defer removeIfExists(l.fs(), temporary) //nolint:errcheck // the next start removes it
+	_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(o.file.f, 0, s.size.Load()))
+	if err := errors.Join(err, vfs.SyncFile(f), f.Close()); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.Err() != nil || l.isSegmentGone(s) || l.truncations.Load() != truncations {
+		return errSegmentGone
+	}
+	if _, err := l.fs().Stat(path); !isNotExist(err) {
+		return err // a reader has found the file missing, and a repair fills it
+	}
+	if err := l.fs().Rename(temporary, path); err != nil {
+		return err
+	}
+	l.nameChanges.Add(1)
+	l.manager.opts.Logger.Warn("a segment file was removed while it was open, and has been written again", "partition", l.partition, "file", path)
+	return errors.Join(l.syncLogDir(), l.closeSegmentLocked(s))
+}
+
+// endAppendsIfUnlinked returns the open segment with a reference, and the log's count of truncations. It rolls an active segment, so that
+// its copy is complete. It returns nil if the file is only being renamed, or if it is no longer open.
+func (l *Log) endAppendsIfUnlinked(s *segment, path string) (*openSegment, uint32, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, err := l.fs().Stat(path); !isNotExist(err) || l.Err() != nil || l.isSegmentGone(s) || path != s.path(l.Dir(), logSuffix) {
+		return nil, 0, nil
+	}
+	o := s.open.Load()
+	if o == nil || !o.file.tryAcquire() {
+		return nil, 0, nil
+	}
+	if end := l.LogEndOffset(); s == l.segments.Load().active() {
+		if _, err := l.rollLocked(l.Config(), end, end, l.manager.nowMs()); err != nil {
+			o.file.release()
+			return nil, 0, err
+		}
+	}
+	return o, l.truncations.Load(), nil
+}
