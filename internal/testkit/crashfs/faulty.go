@@ -36,6 +36,8 @@ type Op struct {
 	To      string // the new path of a Rename
 	Changes bool   // it changes or syncs something; the removal of a missing file does not
 	Grows   bool   // it needs disk space
+
+	Pos, Size int64 // the bytes of a Read or a Write
 }
 
 // NeedsDescriptor reports whether the operation opens a file or a directory.
@@ -159,7 +161,7 @@ type faultyFile struct {
 }
 
 func (f faultyFile) ReadAt(p []byte, pos int64) (int, error) {
-	if err := f.fs.faultBefore(Op{Kind: Read, Path: f.name}); err != nil {
+	if err := f.fs.faultBefore(Op{Kind: Read, Path: f.name, Pos: pos, Size: int64(len(p))}); err != nil {
 		return 0, err
 	}
 	return f.file.ReadAt(p, pos)
@@ -167,7 +169,7 @@ func (f faultyFile) ReadAt(p []byte, pos int64) (int, error) {
 
 func (f faultyFile) WriteAt(p []byte, pos int64) (int, error) {
 	info, _ := f.file.Stat()
-	err := f.fs.faultBefore(Op{Kind: Write, Path: f.name, Changes: true, Grows: pos+int64(len(p)) > info.Size()})
+	err := f.fs.faultBefore(Op{Kind: Write, Path: f.name, Changes: true, Grows: pos+int64(len(p)) > info.Size(), Pos: pos, Size: int64(len(p))})
 	if isMidway(err) {
 		p = p[:len(p)/2]
 	} else if err != nil {

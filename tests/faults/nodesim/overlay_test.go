@@ -63,10 +63,18 @@ var filesThatHash = []string{"map.go", "runtime.go", "runtime_fast32.go", "runti
 
 // scalePatches shrink what has no setting, and is too large for a history of minutes.
 var scalePatches = []patch{
+	{"log/trust.go", "const trustPeriod = time.Minute", "const trustPeriod = time.Second"},
 	{"log/journal.go", "cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize)", "min($0, 128<<10)"},
 	{"metadata/raftstore/options.go", "o.SnapshotThreshold = 4096", "o.SnapshotThreshold = 32"},
 	{"metadata/raftstore/store.go", "config.TrailingLogs = aloneTrailingLogs", "$0; config.SnapshotInterval = 10 * time.Second"},
 	{"metadata/raftstore/log_growth.go", "return raft.DefaultConfig().TrailingLogs", "return min(8, raft.DefaultConfig().TrailingLogs)"},
+}
+
+// clockPatches give files the time of their last write. A disk in memory only counts its changes, so retention would take a damaged segment,
+// whose timestamps it cannot read, for decades old.
+var clockPatches = []patch{
+	{"internal/testkit/crashfs/disk.go", "n.metadata, n.modified = d.seq, int64(d.seq)", "$0; n.modified += time.Now().UnixNano()"},
+	{"internal/testkit/crashfs/disk.go", "\tn.modified = int64(d.seq)", "$0 + time.Now().UnixNano()"},
 }
 
 // build compiles package history with the changed runtime and the given sources, and returns the path of the program.
@@ -89,7 +97,7 @@ func build(t *testing.T, sources map[string]string) string {
 	for _, p := range runtimePatches {
 		p.apply(t, sources, library)
 	}
-	for _, p := range scalePatches {
+	for _, p := range append(scalePatches, clockPatches...) {
 		p.apply(t, sources, repository)
 	}
 	environment := []string{"GOROOT=" + goRoot, "GOTOOLCHAIN=local", "CGO_ENABLED=0"}

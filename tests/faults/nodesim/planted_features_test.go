@@ -59,5 +59,6 @@ var bugsChosenBlindly = []plantedBug{
 		"p.spans = appendSpan(p.spans, offsetSpan{first: p.end, last: first - 1})",
 		"gap := offsetSpan{first: p.end, last: first - 1}; if BUG { gap.state = Archived }; p.spans = appendSpan(p.spans, gap)"},
 	{"keeps an aborted transaction open in compaction if none of its batches is left", "", "log/cleaner_txns.go",
-		"delete(c.ongoing, h.ProducerID)", "if !BUG || (txn != nil && txn.seen) { delete(c.ongoing, h.ProducerID) }"},
+		"delete(c.ongoing, h.ProducerID)\n\t\tif txn == nil",
+		"if BUG && txn != nil && !txn.seen { txn.txn.LastOffset = 1 << 62 } else { delete(c.ongoing, h.ProducerID) }\n\t\tif txn == nil"},
 }

@@ -21,6 +21,8 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			switch {
 			case slices.Contains(bugsOfRepairs, bug):
 				first = firstRepairSeed
+			case slices.Contains(bugsOfDamage, bug):
+				first = firstDamageSeed
 			case slices.Contains(bugsOfSyncs, bug):
 				first = firstBlackoutSeed
 			}

@@ -18,7 +18,8 @@ type plantedBug struct {
 	old, new string
 }
 
-var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfSyncs, bugsOfProgress, bugsOfRareSequences, bugsChosenBlindly)
+var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfSyncs, bugsOfProgress, bugsOfRareSequences, bugsChosenBlindly,
+	bugsOfDamage)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
@@ -66,6 +67,22 @@ var bugsOfSyncs = []plantedBug{
 		"if !BUG { reached = min(reached, durable) }"},
 	{"reports a follower's records before its sync", "", "replication/durable.go", "case durable == log.DurableOn,",
 		"case BUG && durable == log.DurableOn: p.startSync(l); case durable == log.DurableOn,"},
+}
+
+// bugsOfDamage are in the repair of damaged replicas. Histories with damage show them.
+var bugsOfDamage = []plantedBug{
+	{"repairs only from the first other replica", "", "replication/repair.go", "	return others", "	if BUG { return others[:1] }; return others"},
+	{"repairs no transaction index", "exactly-once", "log/repair_producers.go", "if slices.Equal(entries, listed) {", "if BUG || slices.Equal(entries, listed) {"},
+	{"repairs no producer state", "", "log/repair_producers.go", "if isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {",
+		"if !BUG && (isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete)) {"},
+	{"drops the batches behind a repaired range", "compaction", "log/repair_install.go", "err = w.keep(c, c.end, c.size, true)",
+		"if !BUG { err = w.keep(c, c.end, c.size, true) }"},
+	{"takes the damage of a source for a gap", "", "log/repair_source.go", "			return Copy{}, nil",
+		"if BUG { return Copy{Has: wanted, Next: wanted.To, AnchorOffset: wanted.To - 1, AnchorEpoch: l.EpochForOffset(wanted.To - 1), " +
+			"HighWatermark: end, Bounds: l.CompactionBounds()}, nil }; return Copy{}, nil"},
+	{"repairs a copy of any size in place", "", "log/repair_cut.go", "	c := cuts[0]", "c := cuts[0]; if BUG { return true, nil }"},
+	{"repairs only as a follower", "", "replication/repair.go", "if err != nil || p.Role() == nil {",
+		"if err != nil || p.Role() == nil || (BUG && p.Role().Leader == p.brokerID) {"},
 }
 
 // bugsOfProgress lose nothing, and have no effect once the faults have ended.

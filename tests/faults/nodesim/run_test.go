@@ -30,11 +30,12 @@ var (
 // hangTime is the real time after which a history counts as a busy loop. A history takes seconds.
 const hangTime = 5 * time.Minute
 
-// The first seeds of the histories with a repair and of those with blackouts, as in package history. They are above the seeds that
+// The first seeds of the histories with a repair, with blackouts and with damage, as in package history. They are above the seeds that
 // testkit.DrawSeed draws, and further apart.
 const (
 	firstRepairSeed   = 2_000_000_000_000
 	firstBlackoutSeed = 4_000_000_000_000
+	firstDamageSeed   = 6_000_000_000_000
 )
 
 // result is the last line of a history's output.
@@ -132,6 +133,7 @@ var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from
 	"aborts after offsets", "overlapping acknowledgements", "progress without a quorum", "records lost by unclean elections",
 	"rejections by former coordinators", "repeated batches",
 	"blackouts during a start", "blackouts with unsynced writes to a journal", "records read without an acknowledgement",
+	"damage: flipped bits in headers", "damage: short segments", "damage: zeroed blocks", "damage: records replayed",
 	"repairs: accepted losses", "repairs: merges", "repairs: processed records given up", "repairs: rehearsals", "repairs: restores"}
 
 // sumUp logs what the histories have done, and returns its counts.
@@ -153,11 +155,12 @@ func sumUp(t *testing.T, results []result) map[string]int {
 
 // TestSample runs the same seeds each time. Each change of the program gives them other histories.
 func TestSample(t *testing.T) {
-	const histories, repairs, blackouts, replays = 60, 12, 20, 10
+	const histories, repairs, blackouts, damages, replays = 60, 12, 20, 10, 10
 	s := newSimulation(t, map[string]string{})
 	results := s.runAll(t, 1, histories)
 	s.checkReplay(t, 1, results[:replays])
-	counts := sumUp(t, slices.Concat(results, s.runAll(t, firstRepairSeed, repairs), s.runAll(t, firstBlackoutSeed, blackouts)))
+	counts := sumUp(t, slices.Concat(results, s.runAll(t, firstRepairSeed, repairs), s.runAll(t, firstBlackoutSeed, blackouts),
+		s.runAll(t, firstDamageSeed, damages)))
 	for _, what := range reached {
 		if counts[what] <= 0 {
 			t.Errorf("no history has %s", what)

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
-var historiesFlag = flag.Int("histories", 4000, "how many histories TestNewSeeds and TestBlackouts run")
+var historiesFlag = flag.Int("histories", 4000, "how many histories TestNewSeeds, TestBlackouts and TestDamage run")
 
 // TestNewSeeds runs histories from a random seed on, and the first hundred of them twice. A tenth as many with a repair follow.
 func TestNewSeeds(t *testing.T) {
@@ -28,7 +28,7 @@ func TestNewSeeds(t *testing.T) {
 // from the first such history, so runs with -seed 1 and -seed 101 and with -histories 100 continue each other.
 func TestBlackouts(t *testing.T) {
 	testkit.DrawSeed(t, "seed")
-	first := firstBlackoutSeed + *seedFlag%firstBlackoutSeed
+	first := firstBlackoutSeed + *seedFlag%(firstDamageSeed-firstBlackoutSeed)
 	results := newSimulation(t, map[string]string{}).runAll(t, first, *historiesFlag)
 	sumUp(t, results)
 	for i, r := range results {
@@ -36,4 +36,10 @@ func TestBlackouts(t *testing.T) {
 			t.Errorf("history %d has no blackout", first+uint64(i))
 		}
 	}
+}
+
+// TestDamage runs short histories in which disks damage logs. -seed counts from the first such history, as for TestBlackouts.
+func TestDamage(t *testing.T) {
+	testkit.DrawSeed(t, "seed")
+	sumUp(t, newSimulation(t, map[string]string{}).runAll(t, firstDamageSeed+*seedFlag%firstDamageSeed, *historiesFlag))
 }

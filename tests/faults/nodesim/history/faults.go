@@ -68,6 +68,10 @@ func (w *world) injectFaults(length time.Duration) {
 	switch {
 	case w.HasBlackouts:
 		kinds, sequences = append(someOf(2, faults), blackout, blackout), oneOf(1, 1, 2)
+	case w.HasDamage:
+		// After a failed write, a start cuts damage off together with the unsynced batches behind it, which may be their one good copy.
+		others := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.name == "full disk" && !w.isDurable() })
+		kinds, sequences = append(someOf(3, others), damageOfRunningNode, damageOfRunningNode, damageOfStoppedNode, damageOfAllReplicas), oneOf(2, 3)
 	case w.DeposesLeaders:
 		kinds, sequences = append(someOf(2, faults), deposedLeader, deposedLeader, deposedLeader), 1
 	case w.has("acks-1") && oneIn(3):

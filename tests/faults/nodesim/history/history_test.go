@@ -30,6 +30,8 @@ func TestHistory(t *testing.T) {
 		seedRuntime(*seedFlag)
 		w := newWorld(traceLevel(*traceFlag))
 		switch {
+		case *seedFlag >= firstDamageSeed:
+			w.chooseDamage()
 		case *seedFlag >= firstBlackoutSeed:
 			w.chooseBlackouts()
 		case *seedFlag >= firstRepairSeed:

@@ -32,6 +32,8 @@ type machine struct {
 	disk                             *crashfs.Disk
 	hangsUntil, slowUntil, fullUntil time.Time
 	syncsStallUntil, someStallUntil  time.Time
+	accesses                         []fileAccess // the recent ones, in a history with damage
+	filesWithWrongEpoch              []string
 
 	isTaken    bool // by a fault that ends or pauses the process
 	takenAt    time.Time
@@ -106,6 +108,7 @@ func (m *machine) kill() {
 }
 
 func (m *machine) beforeDiskOperation(op crashfs.Op) error {
+	defer m.noteAccess(op)
 	if !op.Changes {
 		return nil
 	}

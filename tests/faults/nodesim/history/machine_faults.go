@@ -36,20 +36,24 @@ func (m *machine) restart(d time.Duration) {
 		defer m.site.world.beginFault(harmsNodes)()
 	}
 	m.take("stop", d, func() {
-		m.node.stop()
-		for m.node.state != killed {
-			time.Sleep(100 * time.Millisecond)
-		}
+		m.stopCleanly()
 		time.Sleep(d)
 	})
 }
 
+func (m *machine) stopCleanly() {
+	m.node.stop()
+	for m.node.state != killed {
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
 // cutPower stays within the promise: any number of cuts with the default durability, and one at a time with min.insync.replicas=2.
-// Beyond that it only kills the node.
+// Beyond that it only kills the node. In a history with damage, the node may have the one good copy of a batch.
 func (m *machine) cutPower(d time.Duration) {
 	s, w := m.site, m.site.world
 	hasTwoCopies := s.minISR() >= 2 && w.east.replicas() >= 2 // a mirror takes the replication factor of its source
-	isSurvivable := w.isDurable() || (hasTwoCopies && !s.isFragile)
+	isSurvivable := w.isDurable() || (hasTwoCopies && !s.isFragile && !w.HasDamage)
 	if !isSurvivable {
 		m.crash(d)
 		return

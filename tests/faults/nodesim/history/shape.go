@@ -34,6 +34,8 @@ type shape struct {
 	DeposesLeaders bool
 	// HasBlackouts makes those the main fault, in a short history.
 	HasBlackouts bool
+	// HasDamage makes damage to logs the main fault, in a short history.
+	HasDamage bool
 }
 
 func oneOf[T any](choices ...T) T { return choices[rand.N(len(choices))] }
@@ -148,6 +150,11 @@ func (m *machine) settings() []string {
 	}
 	if w.Durable != "" {
 		set("barnabas.durable", w.Durable)
+	}
+	if w.HasDamage {
+		set("barnabas.log.check.bytes.per.second", 50<<20) // a round in 20 seconds
+		set("log.index.interval.bytes", 300)
+		set("log.roll.ms", 8000)
 	}
 	if w.Racks {
 		set("broker.rack", m.rack())

@@ -64,7 +64,9 @@ func (s *site) createTopic(name string, options ...string) *topic {
 		line += " " + option
 	}
 	s.command(line)
-	return &topic{world: s.world, site: s, name: name, maxCopies: 1, log: map[position]*write{}}
+	t := &topic{world: s.world, site: s, name: name, maxCopies: 1, log: map[position]*write{}}
+	s.world.topics = append(s.world.topics, t)
+	return t
 }
 
 func (t *topic) newWrite(partition int32) *write {

@@ -61,6 +61,7 @@ type world struct {
 	east, west   *site // west may be nil
 	sites        []*site
 	applications []*application
+	topics       []*topic
 	lastProcess  uint16
 	lastHost     int
 
@@ -68,6 +69,7 @@ type world struct {
 	faults      []*faultPeriod
 	faultsEnded time.Time // zero until then
 	triggers    []*trigger
+	wounds      []wound
 	events      map[string]time.Time // when each last occurred
 	counts      map[string]int
 }
@@ -105,13 +107,19 @@ func (w *world) run() {
 		}
 	}
 	time.Sleep(between(time.Second, 10*time.Second))
-	if w.HasBlackouts {
+	if w.HasDamage {
+		running.Go(w.replayTopics)
+	}
+	if w.HasBlackouts || w.HasDamage {
 		w.injectFaults(between(25*time.Second, 50*time.Second))
 	} else {
 		w.injectFaults(between(50*time.Second, 100*time.Second))
 	}
 	running.Wait()
 	for _, s := range w.sites {
+		if w.HasDamage {
+			w.await("the repair of all replicas", s.checkUndamaged)
+		}
 		s.awaitHealth()
 	}
 	w.exit("")
