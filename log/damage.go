@@ -71,6 +71,8 @@ type damageList struct {
 	Accepted []OffsetRange `json:"accepted,omitempty"` // see Log.AcceptLoss
 
 	changed chan struct{} // closed when another list replaces this one
+	// justGivenUp tells the history what the change to this list has given up. Accepted lacks the offsets that have got new batches.
+	justGivenUp OffsetRange
 }
 
 func (list *damageList) errorFor(i int) *DamageError {
@@ -240,6 +242,7 @@ func (l *Log) swapAndStoreDamage(change func(damageList) damageList) (isChanged 
 	if list := l.damage.Load(); list != nil {
 		before = *list
 	}
+	before.justGivenUp = OffsetRange{}
 	after := change(before)
 	isChanged = !slices.Equal(before.Damaged, after.Damaged) || !slices.Equal(before.Accepted, after.Accepted)
 	if !isChanged && !l.isDamageUnstored {

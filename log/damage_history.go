@@ -45,7 +45,8 @@ func (r *damageRecorder) record(before, after damageList, now time.Time) {
 		h.FoundOffsets += d.To - d.From
 	}
 	for _, d := range subtractDamage(before.Damaged, after.Damaged) {
-		isGivenUp := slices.ContainsFunc(after.Accepted, func(a OffsetRange) bool { return a.From < d.To && d.From < a.To })
+		overlaps := func(a OffsetRange) bool { return a.From < d.To && d.From < a.To }
+		isGivenUp := overlaps(after.justGivenUp) || slices.ContainsFunc(after.Accepted, overlaps)
 		h.Ended = append(h.Ended, EndedDamage{Damage: d, Ended: now, IsGivenUp: isGivenUp})
 	}
 	h.Ended = slices.Delete(h.Ended, 0, max(0, len(h.Ended)-maxEndedDamage))

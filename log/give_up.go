@@ -32,8 +32,7 @@ func (l *Log) GiveUp(lost OffsetRange, markers []LostMarker) error {
 	}
 	// Only a batch moves a reader on. Without one at the end of the log, no consumer would reach that end, and no new replica would get in sync.
 	if last, n := lost.To-1, len(gaps); lost.To == l.LogEndOffset() && n > 0 && gaps[n-1].To == lost.To {
-		empty := protocol.RecordBatch{Magic: 2, BaseTimestamp: noTimestamp, MaxTimestamp: noTimestamp, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
-		batches = l.appendAsStored(batches, protocol.AppendEmptyBatch(nil, &empty), last)
+		batches = l.appendAsStored(batches, LossBatch(last), last)
 		gaps = withoutRange(gaps, OffsetRange{last, lost.To})
 	}
 	// An entry of the transaction index whose marker is lost must go too, or consumers would drop its producer's next transaction.
@@ -48,8 +47,21 @@ func (l *Log) GiveUp(lost OffsetRange, markers []LostMarker) error {
 	return l.changeDamage(func(list damageList) damageList {
 		accepted := slices.Concat(list.Accepted, gaps)
 		slices.SortFunc(accepted, func(a, b OffsetRange) int { return cmp.Compare(a.From, b.From) })
-		return damageList{Damaged: withoutDamage(list.Damaged, lost), Accepted: accepted}
+		return damageList{Damaged: withoutDamage(list.Damaged, lost), Accepted: accepted, justGivenUp: lost}
 	})
+}
+
+// LossBatch returns the empty batch that stands for given-up records up to an offset.
+func LossBatch(offset int64) []byte {
+	batch := protocol.AppendEmptyBatch(nil, &protocol.RecordBatch{Magic: 2, BaseTimestamp: noTimestamp, MaxTimestamp: noTimestamp,
+		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1})
+	protocol.SetBatchOffset(batch, offset, -1)
+	return batch
+}
+
+// IsLossBatch reports whether h is the header of a [LossBatch]. A batch that compaction has emptied keeps its highest timestamp.
+func IsLossBatch(h *protocol.RecordBatch) bool {
+	return h.RecordCount == 0 && h.ProducerID == -1 && h.MaxTimestamp == noTimestamp
 }
 
 func (l *Log) markerBatches(markers []LostMarker) (batches []byte) {

@@ -50,6 +50,7 @@ type interruptedTxn struct {
 	marker    LostMarker // without Offset and Outcome
 	lastBatch int64      // the last offset of its last batch before the loss
 	sequel    txnSequel
+	sequelAt  int64 // the offset of the producer's next intact marker, or 0
 }
 
 // txnSequel is what the log shows of an interrupted transaction after the lost offsets.
@@ -81,27 +82,28 @@ func outcomeOf(sequel txnSequel, abortedAt int64, lost OffsetRange, doubts lossD
 	return ""
 }
 
-// InspectLosses finds the markers for damaged ranges, which must be in the order of their offsets. It changes nothing. For each range,
-// it reads the batch headers of about one segment.
+// InspectLosses finds the markers for damaged ranges, which must be in the order of their offsets. For each range, it reads the batch
+// headers of about one segment. It changes nothing, except that it notes further damage that it meets. The error is then a [DamageError].
 func (l *Log) InspectLosses(ranges []OffsetRange) (all []LostRange, _ error) {
 	type txnID struct{ producerID, lastBatch int64 }
 	// A transaction can be interrupted by several ranges. Its marker goes into the first one that has a free offset.
 	hasMarker := map[txnID]bool{}
+	lastPlaced := map[int64]int64{} // the offset of each producer's last new marker
 	for _, lost := range ranges {
-		txns, err := l.txnsOpenAt(lost.From)
+		txns, err := l.txnsOpenAt(lost.From, lastPlaced)
 		if err == nil {
 			err = l.findSequels(txns, lost.To)
 		}
 		if err != nil {
-			return nil, err
+			return nil, cmp.Or(l.findNewDamage(lost.From), err)
 		}
 		// The index is read last. An open transaction can be aborted at any time, and would otherwise seem committed.
-		from := lost.From
+		from, to := lost.From, lost.To
 		for _, t := range txns {
-			from = min(from, t.lastBatch)
+			from, to = min(from, t.lastBatch), max(to, t.sequelAt)
 		}
 		segments := *l.segments.Load()
-		aborted, err := l.collectAborted(segments[max(0, segments.floor(from)):], from, lost.To)
+		aborted, err := l.collectAborted(segments[max(0, segments.floor(from)):], from, to)
 		if err != nil {
 			return nil, err
 		}
@@ -110,6 +112,11 @@ func (l *Log) InspectLosses(ranges []OffsetRange) (all []LostRange, _ error) {
 		var unplaced []*interruptedTxn
 		for _, id := range slices.Sorted(maps.Keys(txns)) {
 			t := txns[id]
+			if slices.ContainsFunc(aborted, func(a AbortedTxn) bool {
+				return a.ProducerID == id && lost.To <= a.LastOffset && a.LastOffset < t.sequelAt
+			}) {
+				t.sequel = meetsAbort // that marker is lost too, and will be written again
+			}
 			t.marker.Offset = abortOffsetOf(aborted, id, t.lastBatch)
 			t.marker.Outcome = outcomeOf(t.sequel, t.marker.Offset, lost, doubts)
 			if t.marker.Outcome == Aborted {
@@ -130,12 +137,37 @@ func (l *Log) InspectLosses(ranges []OffsetRange) (all []LostRange, _ error) {
 			}
 		}
 		slices.SortFunc(r.Markers, func(a, b LostMarker) int { return cmp.Compare(a.Offset, b.Offset) })
+		for _, m := range r.Markers {
+			lastPlaced[m.ProducerID] = m.Offset
+		}
 		all = append(all, r)
 	}
 	if slices.Contains(slices.Collect(maps.Values(hasMarker)), false) {
 		return nil, ErrTooManyMarkers
 	}
 	return all, nil
+}
+
+// findNewDamage verifies the log from the segment of an offset on, up to the end of the first segment with damage that was not known.
+// It returns that damage, which is then noted, or nil.
+func (l *Log) findNewDamage(offset int64) (found error) {
+	known := l.Damage()
+	segments, end, _ := l.segmentsAndEnd()
+	for from := segments[max(0, segments.floor(offset))].baseOffset; from < end; {
+		err := l.eachBatch(from, end, func(_ *Region, buf []byte) ([]byte, error) { return buf, nil }, nil)
+		damage, isDamaged := errors.AsType[*DamageError](err)
+		if !isDamaged {
+			break
+		}
+		if found == nil && len(subtractDamage([]Damage{damage.Damage}, known)) > 0 {
+			found = damage
+			if next := segments.floor(damage.From) + 1; next < len(segments) {
+				end = segments[next].baseOffset
+			}
+		}
+		from = damage.To
+	}
+	return found
 }
 
 func hasAbortIn(aborted []AbortedTxn, r OffsetRange) bool {
@@ -183,8 +215,8 @@ func (l *Log) readSnapshot(offset int64) ([]producer.SnapshotEntry, bool) {
 }
 
 // txnsOpenAt returns the transactions that have a batch below an offset, and no marker between that batch and the offset. The keys are
-// producer ids.
-func (l *Log) txnsOpenAt(offset int64) (map[int64]*interruptedTxn, error) {
+// producer ids. lastPlaced has the offsets of markers that are yet to be written.
+func (l *Log) txnsOpenAt(offset int64, lastPlaced map[int64]int64) (map[int64]*interruptedTxn, error) {
 	segments, open := *l.segments.Load(), map[int64]*interruptedTxn{}
 	from := segments[0].baseOffset
 	for _, s := range slices.Backward(segments[:segments.floor(offset)+1]) {
@@ -212,6 +244,9 @@ func (l *Log) txnsOpenAt(offset int64) (map[int64]*interruptedTxn, error) {
 		case h.IsControl():
 			delete(open, h.ProducerID)
 		case h.RecordCount > 0:
+			if t, placed := open[h.ProducerID], lastPlaced[h.ProducerID]; t != nil && t.lastBatch < placed && placed < h.BaseOffset {
+				delete(open, h.ProducerID)
+			}
 			t := cmp.Or(open[h.ProducerID], &interruptedTxn{marker: LostMarker{FirstOffset: h.BaseOffset, ProducerID: h.ProducerID}})
 			t.lastBatch, t.marker.ProducerEpoch, t.marker.TimestampMs = h.LastOffset(), h.ProducerEpoch, h.MaxTimestamp
 			open[h.ProducerID] = t
@@ -256,7 +291,7 @@ func (l *Log) findSequels(txns map[int64]*interruptedTxn, from int64) error {
 		}
 		t := left[h.ProducerID]
 		delete(left, h.ProducerID)
-		t.sequel = meetsCommit
+		t.sequel, t.sequelAt = meetsCommit, h.BaseOffset
 		batch, err := scan.batchBytes(&buf)
 		if err == nil {
 			err = protocol.CheckCRC(batch)

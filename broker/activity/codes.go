@@ -87,7 +87,7 @@ var Codes = []CodeRow{
 		Advice: "the client does not find the coordinator; check that advertised.listeners gives each broker an address of its own"},
 	{Class: Transient, About: acl.GroupResource, IsOfCluster: true, Codes: codes{protocol.ErrCoordinatorNotAvailable,
 		protocol.ErrCoordinatorLoadInProgress},
-		Advice: "check that the internal topics have leaders, and enough brokers for their replication factor"},
+		Advice: "check with `barnabas cluster status` that the internal topics have leaders, enough brokers for their replicas, and no damage"},
 	{Class: Transient, IsOfCluster: true, Codes: codes{protocol.ErrLeaderNotAvailable, protocol.ErrBrokerNotAvailable,
 		protocol.ErrOffsetNotAvailable, protocol.ErrNetworkException, protocol.ErrRequestTimedOut, protocol.ErrPreferredLeaderNotAvailable,
 		protocol.ErrEligibleLeadersNotAvailable},

@@ -31,6 +31,7 @@ type idState struct {
 	partitions         partitionSet
 	startMs            int64 // when the transaction started, or -1
 	lastUpdateMs       int64
+	isDistrusted       bool // not stored; see transaction.distrust
 }
 
 func newIDState(producerID int64) idState {
@@ -54,6 +55,7 @@ type transaction struct {
 
 	owner        string // see budget.go
 	countedBytes int64  // what the account has for this id
+	loadedFrom   int64  // the offset of the batch from which the id was loaded
 
 	// Invariant: idState is the content of the last pending write, or else of the last replicated record. No write follows a
 	// decision before the decision is replicated and all its markers are written.

@@ -243,7 +243,10 @@ func (c *core) retryFailed() {
 func (c *core) writeComplete(t *transaction) {
 	next := t.idState
 	next.state, next.partitions = t.state.completeState(), nil
-	if t.nextProducerID != noID {
+	if t.isDistrusted {
+		next.isDistrusted = false
+		next.exhaustEpochs()
+	} else if t.nextProducerID != noID {
 		next.rotateProducerID(t.nextProducerID)
 	}
 	c.write(t, next)

@@ -71,12 +71,26 @@ func (h *Handlers) Close() {
 // storage implements [coordinator.Storage] on top of __transaction_state.
 type storage struct{ internaltopic.Storage }
 
-// Load implements [coordinator.Storage].
+// Load implements [coordinator.Storage]. If records were given up, it ends with a [log.LossBatch] for the last of them.
 func (s storage) Load(ctx context.Context, partition int32, fn func(batch []byte) error) error {
 	if err := s.awaitImage(ctx, partition); err != nil {
 		return err
 	}
-	return s.Storage.Load(ctx, partition, fn)
+	if err := s.Storage.Load(ctx, partition, fn); err != nil {
+		return err
+	}
+	p := s.Replicas.Get(s.Topic, partition)
+	if p == nil {
+		return protocol.ErrNotLeaderOrFollower
+	}
+	l, _, err := p.Leader(-1)
+	if err != nil {
+		return err
+	}
+	if lost := l.AcceptedLosses(); len(lost) > 0 {
+		return fn(log.LossBatch(lost[len(lost)-1].To - 1))
+	}
+	return nil
 }
 
 // awaitImageMaxPause is the longest polling interval of awaitImage, and so the longest that it can needlessly delay a load.

@@ -62,6 +62,9 @@ func (r lossResult) writeTo(w io.Writer) error {
 	for _, obstacle := range r.Obstacles {
 		fmt.Fprintln(w, session.EscapeControls(obstacle))
 	}
+	if len(r.Losses) == 0 && len(r.Obstacles) > 0 {
+		return nil
+	}
 	if len(r.Losses) == 0 {
 		_, err := fmt.Fprintln(w, "no records of these partitions are known to be lost")
 		return err

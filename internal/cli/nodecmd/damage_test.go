@@ -239,7 +239,9 @@ func TestReplicaThatIsDownMayHaveTheRecords(t *testing.T) {
 		first.findDamage("orders")
 		return strings.Contains(first.advice(incident.KindDamaged).Detail, "the repair waits for broker 2")
 	})
-	first.command(1, "topic accept-loss orders -x", "broker 2 may have them", "nothing can be given up yet")
+	if out := first.command(1, "topic accept-loss orders -x", "broker 2 may have them", "nothing can be given up yet"); strings.Contains(out, "no records") {
+		t.Errorf("the command denies a loss that it cannot know of: %s", out)
+	}
 	loss := adminapi.Loss{DamagedPartition: adminapi.DamagedPartition{Topic: "orders", TopicID: first.server.Store().Image().Topic("orders").ID.String()},
 		OffsetRange: metadata.OffsetRange{From: 1, To: 2}}
 	if _, err := adminapi.AcceptLoss.Call(t.Context(), first.client().SeedBrokers()[0], loss); !errors.Is(err, kerr.InvalidRequest) {
@@ -250,4 +252,56 @@ func TestReplicaThatIsDownMayHaveTheRecords(t *testing.T) {
 	expectMatch(t, "orders-0 from offset 1 to 1 .*: repaired", first.advice(incident.KindRepaired).Detail)
 	first.command(0, "cluster status --wait 2m")
 	first.expectValues("consume orders --from-beginning --exit", "before hit after")
+}
+
+// The lost records have given out an epoch and begun a transaction. They are at the end of the log, or before the record of another id.
+func TestLostTransactionStateGivesNoEpochOutTwice(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ lost, after int64 }{"last": {1, 0}, "last two": {2, 0}, "inner": {2, 1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const state = "__transaction_state"
+			f, ctx := files{t: t}, t.Context()
+			n := newWatched(t, "transaction.state.log.num.partitions=1")
+			startWatched(t, n)
+			n.command(0, "topic create pay -p 1")
+			n.transact("pay", "first")
+			begin := func(value string) *kgo.Client {
+				client := n.client(kgo.TransactionalID("pay"), kgo.DefaultProduceTopic("pay"))
+				f.must(client.BeginTransaction())
+				f.must(client.ProduceSync(ctx, &kgo.Record{Value: []byte(value)}).FirstErr())
+				return client
+			}
+			dead := begin("open")
+			oldID, _, err := dead.ProducerID(ctx)
+			f.must(err)
+			dead.Close()
+			end := n.logOf(state).LogEndOffset()
+			for range c.after {
+				_, _, err := n.client(kgo.TransactionalID("other")).ProducerID(ctx)
+				f.must(err)
+			}
+			n.stop()
+			for i := range c.lost {
+				n.flipBit(state, end-1-i)
+			}
+			n.restart()
+			n.advice(incident.KindLost, func() { n.findDamage(state) })
+			n.await("the loss to be given up", func() bool {
+				n.findDamage(state)
+				n.command(0, "topic accept-loss -x "+state)
+				return len(n.logOf(state).Damage()) == 0
+			})
+			next := begin("new")
+			f.must(next.EndTransaction(ctx, kgo.TryCommit))
+			if id, _, err := next.ProducerID(ctx); err != nil || id == oldID {
+				t.Errorf("the new producer has the id %d, and the old one %d: %v", id, oldID, err)
+			}
+			n.await("the marker", func() bool { return n.logOf("pay").HighWatermark() >= 5 })
+			n.expectValues("consume pay --from-beginning --exit --read-committed", "first")
+			if stable := n.logOf("pay").LastStableOffset(); stable != 2 {
+				t.Errorf("the last stable offset is %d, but the transaction at 2 was never finished", stable)
+			}
+		})
+	}
 }

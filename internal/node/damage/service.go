@@ -107,6 +107,8 @@ func (s *Service) inspect(_ context.Context, _ adminapi.Filter, name adminapi.Da
 	inspected, err := l.InspectLosses(lost)
 	if errors.Is(err, log.ErrTooManyMarkers) {
 		return nil, protocol.Errorf(protocol.ErrInvalidTxnState, "%v; only the deletion of all records up to the damage lets readers go on", err)
+	} else if errors.Is(err, log.ErrDamaged) {
+		return nil, protocol.Errorf(protocol.ErrKafkaStorageError, "more damage was found, so run the command again: %v", err)
 	} else if err != nil {
 		return nil, protocol.Errorf(protocol.ErrKafkaStorageError, "the records around the damage cannot be read: %v", err)
 	}
