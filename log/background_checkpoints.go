@@ -106,7 +106,8 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 			if !isHere(l) || (future == 1 && isHere(m.logs[tp])) {
 				continue
 			}
-			if offset, needed := c.offsetOf(l); needed {
+			offset, needed := c.offsetOf(l)
+			if needed {
 				add(tp, offset, l.gapsBelow.Load())
 			}
 			if c == d.highWatermarks && l.hasLeaderAcks.Load() {
@@ -115,6 +116,7 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 			if c == d.recoveryPoints {
 				entries = l.storedBounds().appendEntries(entries, tp, (*l.segments.Load())[0].baseOffset)
 				entries = l.appendTxnChecksums(l.appendDenseEntry(entries))
+				entries = l.appendInventory(entries, offset)
 			}
 		}
 	}

@@ -426,6 +426,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	if err == nil {
 		next, err = pass.clean()
 	}
+	l.log.EndCompaction()
 	if err == nil {
 		// A truncation calls Pause first, which waits until this pass has ended. So the checkpoint is never written
 		// for a log that was truncated during the pass.

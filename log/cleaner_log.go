@@ -36,6 +36,9 @@ type CleanableLog interface {
 	// .cleaned files of earlier passes. It is called before the first NewCleanedSegment of a pass.
 	SyncForCompaction(offset int64) error
 
+	// EndCompaction is called after each SyncForCompaction, when the pass replaces no more segments.
+	EndCompaction()
+
 	// PermitRemovals returns the limit for the removal of expired tombstones and markers, of which the first is at offset.
 	PermitRemovals(ctx context.Context, offset int64) (RemovalLimit, error)
 

@@ -56,6 +56,7 @@ func (l *memoryLog) LogEndOffset() int64                          { return l.log
 func (l *memoryLog) LastStableOffset() int64                      { return l.lastStable }
 func (l *memoryLog) RollIfOverdue(int64)                          {}
 func (l *memoryLog) LastRecordsOfProducers() map[int64]LastRecord { return l.lastRecords }
+func (l *memoryLog) EndCompaction()                               {}
 func (l *memoryLog) SyncForCompaction(int64) error                { return nil }
 func (l *memoryLog) DeleteOldSegments() (int, error)              { l.deleted++; return 0, nil }
 

@@ -51,11 +51,12 @@ func extractOwnEntries(recoveryPoints map[protocol.TopicPartition]int64) (own ma
 
 // SyncForCompaction makes everything below offset durable and writes the new recovery point to the checkpoint. After that,
 // compaction may leave gaps below offset without recovery mistaking them for lost data.
-// It also removes the files that a failed pass has left.
+// It also removes the files that a failed pass has left. [Log.EndCompaction] must follow, also after an error.
 func (l *Log) SyncForCompaction(offset int64) error {
 	if err := l.allowCompactionBelow(offset); err != nil {
 		return err
 	}
+	l.isCompacting.Store(true)
 	return l.syncForRewrite(offset)
 }
 

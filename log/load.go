@@ -57,10 +57,11 @@ type logLoad struct {
 
 	denseFrom    int64 // the checkpoint's entry for the dense offset, see dense.go
 	hasDenseFrom bool
+	inventory    []int64 // the segments that the checkpoint lists, see segment_inventory.go
 
 	segments  segmentList
 	indexed   map[int64]bool // segments that have an offset index
-	orphans   []int64        // the base offsets of offset indexes whose segment is lost
+	orphans   []int64        // the base offsets of lost segments that an offset index or the inventory still names
 	snapshots []int64
 	epochs    *LeaderEpochCache
 	hasEpochs bool
@@ -115,6 +116,7 @@ func (r *logLoad) run() error {
 	if err != nil {
 		return err
 	}
+	r.findLostSegments()
 	if err := r.readEpochs(); err != nil {
 		return err
 	}

@@ -138,7 +138,7 @@ func (r *logLoad) gapsAllowedBelow() int64 {
 	return max(r.gapsBelow, min(r.recoveryPoint, r.denseFrom))
 }
 
-// hasOrphanIn reports whether an index has outlasted a segment that began in the offsets [from, to).
+// hasOrphanIn reports whether an index or an entry of the inventory has outlasted a segment that began in the offsets [from, to).
 func (r *logLoad) hasOrphanIn(from, to int64) bool {
 	return slices.ContainsFunc(r.orphans, func(base int64) bool { return from <= base && base < to })
 }

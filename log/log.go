@@ -162,6 +162,7 @@ type Log struct {
 	unreplayed           atomic.Pointer[unreplayedRange] // nil unless the producer state was loaded without damaged batches
 	isRetentionUnflushed atomic.Bool                     // the file of leader epochs may still cover deleted segments
 	denseFrom            atomic.Int64                    // a gap before a segment that begins above this offset is damage; see dense.go
+	isCompacting         atomic.Bool                     // a pass of the cleaner may remove segments; see segment_inventory.go
 	cleanBelow           atomic.Int64                    // CompactionBounds.CleanBelow as taken over from the log that this one was copied from
 	removedBelow         atomic.Int64                    // see CompactionBounds
 

@@ -29,6 +29,7 @@ type dirLoad struct {
 	recoveryPoints map[protocol.TopicPartition]int64
 	own            map[protocol.TopicPartition]int64 // this program's own entries among the recovery points; nil if unknown
 	txnChecksums   map[protocol.TopicPartition]txnChecksums
+	inventories    map[protocol.TopicPartition][]int64
 	logStarts      map[protocol.TopicPartition]int64
 	highWatermarks map[protocol.TopicPartition]int64
 	leaderAcks     map[protocol.TopicPartition]int64 // this program's own entries among the high watermarks
@@ -218,6 +219,7 @@ func (r *dirLoad) readDirStateFiles() error {
 	if isOurs {
 		r.own = extractOwnEntries(r.recoveryPoints)
 		r.txnChecksums = parseTxnChecksums(r.own)
+		r.inventories = parseInventories(r.own)
 	}
 	if r.logStarts, isOurs = r.readCheckpoint(d.logStarts.File); !isOurs && d.journal.hasLogStarts() {
 		r.logStarts, _ = r.readCheckpoint(d.journal.logStarts())
@@ -225,7 +227,10 @@ func (r *dirLoad) readDirStateFiles() error {
 	r.highWatermarks, _ = r.readCheckpoint(d.highWatermarks.File)
 	r.leaderAcks = extractOwnEntries(r.highWatermarks)
 	if !clean {
-		r.compacted, _ = r.readCheckpoint(checkpoint.NewFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
+		r.compacted, isOurs = r.readCheckpoint(checkpoint.NewFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
+		if !isOurs && len(r.compacted) > 0 {
+			r.inventories = nil // Apache Kafka may have merged segments, and have been killed before it wrote the recovery points
+		}
 		// A sync of the file system reports the write errors of all files once, also those that the sync of a file has
 		// reported. So it finds an error that the last process got, but was killed before it could mark. And if a later
 		// sync were the first, an old error would take the directory offline.
@@ -302,7 +307,7 @@ func (r *dirLoad) loadOne(name string) {
 		_, load.hasRecoveryPoint = r.recoveryPoints[tp]
 		load.keepsEnd = suffix == ""
 		if suffix == "" {
-			load.txnChecksums = r.txnChecksums[tp]
+			load.txnChecksums, load.inventory = r.txnChecksums[tp], r.inventories[tp]
 		}
 		if suffix != "" && !r.clean {
 			load.recoveryPoint, load.hasRecoveryPoint = 0, true // it may be that of a later copy, if this one could not be deleted

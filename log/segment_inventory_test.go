@@ -1,0 +1,158 @@
+package log
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// compactedDir is a data directory whose log has one record in each segment, and has been compacted.
+type compactedDir struct {
+	stoppedDir
+	t    *testing.T
+	fsys *faultyFS
+	m    *Manager
+	l    *Log
+}
+
+func newCompactedDir(t *testing.T, keys ...string) *compactedDir {
+	d := &compactedDir{t: t, fsys: newFaultyFS()}
+	d.boot, d.config = "1", compactConfig()
+	d.config.SegmentSize, d.config.MinDirtyRatio = int64(len(keyedAt(t, 0, 0, "a", "v"))), 0.01
+	d.m = d.start(t, d.fsys)
+	d.l = testLog(t, d.m, nil)
+	d.write(keys...)
+	noError(t, d.m.RunCompaction(t.Context()))
+	return d
+}
+
+func (d *compactedDir) write(keys ...string) {
+	for _, key := range keys {
+		mustAppend(d.t, d.l, keyedAt(d.t, 0, 0, key, "v"))
+	}
+	d.l.highWatermark.Store(d.l.LogEndOffset())
+}
+
+func (d *compactedDir) stop(stop stopKind) {
+	if stop == cleanStop {
+		mustClose(d.t, d.m)
+		return
+	}
+	noError(d.t, d.l.Flush())
+	d.m.RunCheckpoint()
+	d.m.RunProgress()
+	kill(d.m)
+	if stop == powerCutStop {
+		d.boot = "2"
+	}
+}
+
+func (d *compactedDir) remove(matches func(name string) bool) {
+	files, err := d.fsys.ReadDir("/d/t-0")
+	noError(d.t, err)
+	for _, f := range files {
+		if matches(f.Name()) {
+			noError(d.t, d.fsys.Remove("/d/t-0/"+f.Name()))
+		}
+	}
+}
+
+func (d *compactedDir) removeSegment(base int64) {
+	d.remove(func(name string) bool { return strings.HasPrefix(name, segmentName(base, ".")) })
+}
+
+func (d *compactedDir) restart() *Log { return d.start(d.t, d.fsys).Get(testPartition) }
+
+func TestStartNoticesLostSegmentOfCompactedLog(t *testing.T) {
+	for _, stop := range []stopKind{cleanStop, killStop, powerCutStop} {
+		for _, lost := range []int64{0, 2, 4} {
+			t.Run(fmt.Sprint(stop, ", segment ", lost), func(t *testing.T) {
+				d := newCompactedDir(t, "a", "b", "c", "d", "e", "f")
+				d.stop(stop)
+				d.remove(func(name string) bool { return strings.HasSuffix(name, deletedSuffix) })
+				d.removeSegment(lost)
+				l := d.restart()
+				if !l.IsShort() {
+					t.Error("the log does not count as short")
+				}
+				want := []OffsetRange{{lost, lost + 1}}
+				if !slices.Equal(holesOf(l), want) {
+					t.Fatalf("the holes are %v, want %v", holesOf(l), want)
+				}
+				kill(l.manager)
+				if holes := holesOf(d.restart()); !slices.Equal(holes, want) {
+					t.Errorf("after another start the holes are %v, want %v", holes, want)
+				}
+			})
+		}
+	}
+}
+
+func TestRemovedSegmentIsNoLoss(t *testing.T) {
+	for name, change := range map[string]func(*compactedDir){
+		"compaction merges it, and no later checkpoint is written": func(d *compactedDir) {
+			d.m.RunCheckpoint()
+			larger := *d.config
+			larger.SegmentSize *= 3
+			d.write("b", "c", "g", "h", "i", "j")
+			d.l.SetConfig(&larger)
+			noError(d.t, d.m.RunCompaction(d.t.Context()))
+			if d.l.segments.Load().hasBase(2) {
+				d.t.Fatal("compaction has kept the segment")
+			}
+			kill(d.m)
+			d.remove(func(name string) bool { return strings.HasSuffix(name, deletedSuffix) })
+		},
+		"retention": func(d *compactedDir) {
+			d.m.RunCheckpoint()
+			_, err := d.l.DeleteRecordsTo(3)
+			noError(d.t, err)
+			_, err = d.l.DeleteOldSegments()
+			noError(d.t, err)
+			kill(d.m)
+			d.remove(func(name string) bool { return strings.HasSuffix(name, deletedSuffix) })
+		},
+		"Apache Kafka is killed in its first pass": func(d *compactedDir) {
+			d.stop(killStop)
+			d.removeSegment(2)
+			noError(d.t, d.fsys.Rename("/d/t-0/"+segmentName(1, logSuffix+deletedSuffix), "/d/t-0/"+segmentName(2, logSuffix+deletedSuffix)))
+		},
+		"Apache Kafka is killed after its first pass": func(d *compactedDir) {
+			d.stop(killStop)
+			d.removeSegment(2)
+			d.fsys.damage(d.t, "/d/"+CleanerOffsetCheckpointName, func([]byte) []byte { return []byte("0\n1\nt 0 5\n") })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newCompactedDir(t, "a", "b", "c", "d", "e", "f")
+			change(d)
+			if l := d.restart(); l.IsShort() || len(l.Damage()) > 0 {
+				t.Errorf("short: %v, holes: %v", l.IsShort(), holesOf(l))
+			}
+		})
+	}
+}
+
+func TestInventoryOfManySegments(t *testing.T) {
+	l := &Log{partition: testPartition}
+	var segments segmentList
+	var want []int64
+	for i := range int64(1000) {
+		s := newSegment(i*1_000_000, 0)
+		s.size.Store(1)
+		segments, want = append(segments, s), append(want, s.baseOffset)
+	}
+	l.segments.Store(&segments)
+	l.denseFrom.Store(want[999])
+	own, size := map[protocol.TopicPartition]int64{}, 0
+	for _, e := range l.appendInventory([]checkpoint.PartitionOffset{}, want[900]) {
+		own[e.Partition], size = e.Offset, size+len(e.Partition.Topic)
+	}
+	if got := slices.Sorted(slices.Values(parseInventories(own)[testPartition])); !slices.Equal(got, want[:900]) || size > 6*900 {
+		t.Errorf("%d bytes list the segments %v", size, got)
+	}
+}
