@@ -206,6 +206,10 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 	if knowsStart {
 		start = max(start, entries[0].StartOffset)
 	}
+	// After a power cut it may have neither. The journal then shows what the log had, because retention erases its records there.
+	if len(entries) == 0 && len(r.journaled) > 0 && len(r.segments) > 0 {
+		start, knowsStart = max(start, r.journaled[0].offset), true
+	}
 	// After a crash, the epochs may lag behind retention. A file that retention has renamed shows that. It stays until the start has
 	// written the epochs, because another crash may come first.
 	mayBeRetention := false

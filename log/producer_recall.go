@@ -45,9 +45,12 @@ func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *prot
 	if i < 0 {
 		return nil
 	}
-	end, err := l.positionOf(segments[i], below, segments[i].size.Load(), -1)
-	if err != nil {
-		return err
+	end := segments[i].size.Load()
+	var err error
+	if !segments.hasBase(below) {
+		if end, err = l.positionOf(segments[i], below, end, -1); err != nil {
+			return err
+		}
 	}
 	type span struct {
 		segment    *segment
@@ -100,10 +103,13 @@ func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.R
 	scan := l.manager.longScanners.Get().(*batchScanner)
 	defer l.manager.longScanners.Put(scan)
 	scan.reset(o.file.f, o.path, start, end)
-	for {
+	for next := s.baseOffset; ; next = scan.header.lastOffset + 1 {
 		ok, err := scan.scan()
 		if err != nil || !ok {
 			return err
+		}
+		if scan.header.baseOffset < next {
+			return offsetConflictError(o.path, &scan.header, "the lowest possible is", next)
 		}
 		if err := scan.checkSmallBatch(); err != nil {
 			return err

@@ -496,3 +496,24 @@ func TestFetchedBatchDoesNotFollowTheGapOfTruncatedDamage(t *testing.T) {
 		t.Errorf("the log ends at %d: %v", r.LogEndOffset(), err)
 	}
 }
+
+// The log is so young that only the journal knows where it began.
+func TestFirstSegmentThatOnlyTheJournalKnowsIsNotTakenForDeleted(t *testing.T) {
+	batches := plainBatches(t, 7)
+	r := newRepairedReplica(t, false)
+	for _, b := range batches {
+		r.add(b)
+		if r.SegmentCount() == 1 {
+			synced := make(chan error, 1)
+			r.WaitDurable(r.LogEndOffset(), func(err error) { synced <- err })
+			r.manager.RunUrgent()
+			noError(t, <-synced)
+		}
+	}
+	r.fsys.disk.Remove(r.Dir() + "/leader-epoch-checkpoint")
+	r.remove(0, segmentSuffixes...)
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	if start := r.LocalStartOffset(); start != 0 {
+		t.Errorf("the log begins at %d", start)
+	}
+}
