@@ -196,6 +196,9 @@ func (p *producerReplay) replaySegment(end int64) (*segment, error) {
 			return nil, walk.err
 		}
 		if !more {
+			if isOwnGap := p.from < limit && p.offset < p.to; pos == size && i < len(segments)-1 && !isOwnGap {
+				l.noteShortSegment(s, OffsetRange{p.offset, limit})
+			}
 			return s, p.skipTo(s, end, limit, pos < size)
 		}
 		if h.lastOffset < p.offset {
@@ -301,6 +304,8 @@ func (l *Log) scanProducerBatches(segments segmentList, from, to int64, see func
 			if !walk.next() {
 				if err = walk.err; err == nil && pos < size {
 					_ = l.noteBadBytes(s, OffsetRange{next, limit}) // it is known even if it cannot be stored
+				} else if err == nil && i+1 < len(segments) {
+					l.noteShortSegment(s, OffsetRange{next, limit})
 				}
 				break
 			}
@@ -319,6 +324,15 @@ func (l *Log) scanProducerBatches(segments segmentList, from, to int64, see func
 		}
 	}
 	return nil
+}
+
+// noteShortSegment notes the gap behind a segment as damage, unless compaction can have left it. If a replay took a lost commit marker for
+// a gap, it would join that transaction with the producer's next one, which may be aborted.
+func (l *Log) noteShortSegment(s *segment, gap OffsetRange) {
+	if gap.From < gap.To && gap.To > l.denseOffset() {
+		// The damage is known even if it cannot be stored.
+		_ = l.noteDamage(Damage{From: gap.From, To: gap.To, File: s.path(l.Dir(), logSuffix), Cause: errMissingBatches.Error(), IsMissing: true})
+	}
 }
 
 // noteUnreplayed is called after the producer state has been loaded from the offsets [from, to), some of which may be damaged.

@@ -517,3 +517,19 @@ func TestFirstSegmentThatOnlyTheJournalKnowsIsNotTakenForDeleted(t *testing.T) {
 		t.Errorf("the log begins at %d", start)
 	}
 }
+
+func TestRepairDoesNotJoinTransactionsAcrossAnotherLoss(t *testing.T) {
+	plain := plainBatches(t, 7)
+	all := [][]byte{plain[0], plain[1], plain[2], transactionalBatch(t, 3, 7, 0), inEpochZero(markerAt(4, 7, true)),
+		transactionalBatch(t, 5, 7, 1), inEpochZero(markerAt(6, 7, false))}
+	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
+	r.change(4, OffsetRange{}, func(f File, pos int64) { f.Truncate(pos) })
+	noError(t, r.clearDamage(0, 7))
+	noError(t, r.location.Load().dir.recoveryPoints.write())
+	r.start(r.fsys.disk.AfterKill(), "boot-1")
+	r.flip(1, 70)
+	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
+	if aborted, _ := r.collectAborted(*r.segments.Load(), 0, 7); len(aborted) != 1 || aborted[0].FirstOffset != 5 {
+		t.Errorf("the aborted transactions are %+v", aborted)
+	}
+}
