@@ -84,12 +84,13 @@ func (r *replacement) whileUnchanged(do func() error) error {
 	return do()
 }
 
-// addEpochs gives the log the leader epochs that began in the damaged batches, if it has lost them.
+// addEpochs gives the log the leader epochs that began in the damaged batches, if it has lost them. It always writes their file, which
+// may still have an epoch that a start took from a damaged header. After a crash, that entry would contradict the repaired batch.
 func (r *replacement) addEpochs() error {
-	if !r.hasNewEpochs {
-		return nil
-	}
 	l := r.log
+	if !r.hasNewEpochs {
+		return l.writeEpochs(true)
+	}
 	return r.whileUnchanged(func() error {
 		epochs, err := l.epochCacheLocked()
 		if err != nil {
