@@ -21,7 +21,7 @@ func TestRolledSegmentsAreFlushedWhileThereAreAlwaysWaiters(t *testing.T) {
 		t.Fatal(err)
 	}
 	waited := testLog(t, m, nil)
-	const rounds = 1000
+	const rounds = 10_000
 	round, over := 0, make(chan bool)
 	var next func(error)
 	next = func(err error) {
@@ -34,6 +34,7 @@ func TestRolledSegmentsAreFlushedWhileThereAreAlwaysWaiters(t *testing.T) {
 			mustAppend(t, rolled, testBatch(t, 1, 300, 1))
 			mustAppend(t, rolled, testBatch(t, 1, 300, 1))
 		}
+		time.Sleep(time.Millisecond) // otherwise all rounds can pass before a busy machine runs the flusher's thread
 		waited.WaitDurable(mustAppend(t, waited, testBatch(t, 1, 10, 1)).LastOffset+1, next)
 	}
 	waited.WaitDurable(mustAppend(t, waited, testBatch(t, 1, 10, 1)).LastOffset+1, next)
