@@ -46,7 +46,7 @@ func TestEncryptedClusterOfTwoBrokersIsTakenOver(t *testing.T) {
 			"-Dzookeeper.ssl.trustStore.location=" + trust, "-Dzookeeper.ssl.trustStore.password=" + password}
 		o.JVM = slices.Concat(peers.ToolJVM, properties)
 		o.Env = []string{"KAFKA_OPTS=" + strings.Join(properties, " ")}
-		o.Unset = []string{"advertised.listeners", "node.id"}
+		o.Unset = []string{"advertised.listeners", "node.id", "min.insync.replicas"}
 		o.Config = map[string]string{
 			"broker.id": fmt.Sprint(n.ID), "zookeeper.connect": o.Config["zookeeper.connect"], "zookeeper.session.timeout.ms": "6000",
 			"zookeeper.connection.timeout.ms": "60000", "default.replication.factor": "2", "offsets.topic.replication.factor": "2",
