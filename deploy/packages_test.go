@@ -167,9 +167,10 @@ chroot root sh /packages/test || { cat root/packages/log; exit 1; }
 					t.Errorf("%q is missing", want)
 				}
 			}
-			// Only the upgrade with the package's own file says how to open the port.
+			// Only the upgrade with the package's own file says how to open the port. The last upgrade does not count, because rpm
+			// brings that file back.
 			const advice = "barnabas: add the line listeners=PLAINTEXT://:9092"
-			if strings.Count(out, advice) != 1 || !strings.Contains(out, "unedited: "+advice) {
+			if early, _, _ := strings.Cut(out, "\nkept\n"); strings.Count(early, advice) != 1 || !strings.Contains(out, "unedited: "+advice) {
 				t.Errorf("want %q once, at the upgrade with the unedited file", advice)
 			}
 			if t.Failed() {

@@ -17,14 +17,14 @@ for path in /etc/barnabas /etc/barnabas/server.properties; do
 		chown --from=:root :barnabas "$path" # or who else runs the broker can no longer read it
 	fi
 done
-# The file of version 0.1.0 opened the port, and an upgrade replaces a file that was never edited. dpkg passes the version
+# The file of earlier versions opened the port, and an upgrade replaces a file that was never edited. dpkg passes the version
 # before an upgrade, and rpm the number of installed versions. The keys are networkKeys of internal/config.
 is_upgrade=
 case "$1:$2" in configure:?* | [2-9]:) is_upgrade=true ;; esac
 network_keys='(advertised\.)?(listeners|host\.name|port)|controller\.quorum\.(voters|bootstrap\.servers)|zookeeper\.connect'
 file=/etc/barnabas/server.properties
 if [ -n "$is_upgrade" ] && [ -e "$file" ] && ! grep -Eq "^[[:space:]]*($network_keys)[[:space:]=:]" "$file"; then
-	echo "barnabas: the broker serves only this machine. To serve other machines without a login, as version 0.1.0 did,"
+	echo "barnabas: the broker serves only this machine. To serve other machines without a login, as earlier versions did,"
 	echo "barnabas: add the line listeners=PLAINTEXT://:9092 to $file, and run: systemctl restart barnabas"
 fi
 if [ -d /run/systemd/system ]; then
