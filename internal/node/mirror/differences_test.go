@@ -259,7 +259,7 @@ func TestDeadLettersFollowOnlyIntoTopicsOfTheMirror(t *testing.T) {
 		source.commit(group, 0)
 		source.run("config set group " + group + " " + key + "topic.name=" + topic + " " + key + "copy.record.enable=true")
 	}
-	source.run("topic delete dlq.local --purge --execute")
+	source.run("topic delete dlq.local --execute")
 	target.run(createLine(source, "*"))
 	target.awaitDescribed("would get no dead letters")
 	target.awaitDescribed("; 1 problem")
