@@ -31,7 +31,8 @@ func (l *Log) GiveUp(lost OffsetRange, markers []LostMarker) error {
 		gaps = withoutRange(gaps, OffsetRange{m.Offset, m.Offset + 1})
 	}
 	// Only a batch moves a reader on. Without one at the end of the log, no consumer would reach that end, and no new replica would get in sync.
-	if last, n := lost.To-1, len(gaps); lost.To == l.LogEndOffset() && n > 0 && gaps[n-1].To == lost.To {
+	last := lost.To - 1
+	if n := len(gaps); lost.To == l.LogEndOffset() && n > 0 && gaps[n-1].To == lost.To {
 		batches = l.appendAsStored(batches, LossBatch(last), last)
 		gaps = withoutRange(gaps, OffsetRange{last, lost.To})
 	}

@@ -473,7 +473,8 @@ func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedT
 		if errors.Is(err, index.ErrCorruptTxnIndex) {
 			return nil, &StorageError{Dir: l.DataDir(), Op: "rebuild a transaction index", Err: err, Temporary: true}
 		}
-		if txns = more; err != nil || done {
+		txns = more
+		if err != nil || done {
 			return txns, err
 		}
 	}

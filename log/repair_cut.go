@@ -225,7 +225,8 @@ func (w *intactBatches) next() bool {
 		if err == nil {
 			w.header, err = parseBatchHeader(batch, s.pos)
 		}
-		if w.err = err; err != nil {
+		w.err = err
+		if err != nil {
 			break
 		}
 		s.pos = w.header.end()

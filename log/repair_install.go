@@ -109,7 +109,8 @@ func (r *replacement) addEpochs() error {
 func (r *replacement) rewriteSegments() error {
 	l := r.log
 	err := r.whileUnchanged(func() error {
-		if end := l.LogEndOffset(); l.segments.Load().active().baseOffset < r.to {
+		end := l.LogEndOffset()
+		if l.segments.Load().active().baseOffset < r.to {
 			_, err := l.rollLocked(l.Config(), end, end, l.manager.nowMs())
 			return err
 		}
