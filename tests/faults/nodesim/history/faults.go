@@ -57,6 +57,7 @@ var faults = []fault{
 
 // faultPeriod is the time of one fault.
 type faultPeriod struct {
+	isStop       bool // a planned stop of a node, whose replicas copy nothing meanwhile
 	harm         harm
 	began, ended time.Time // ended is zero while it lasts
 }
@@ -146,7 +147,7 @@ func (w *world) replicatedBy(written time.Time) time.Time {
 	const catchUp = 2 * time.Second
 	by := written.Add(catchUp)
 	for _, f := range w.faults { // in the order in which they began
-		if end := f.ended.Add(catchUp); f.harm == harmsReplication && f.began.Before(by) && end.After(by) {
+		if end := f.ended.Add(catchUp); (f.harm == harmsReplication || f.isStop) && f.began.Before(by) && end.After(by) {
 			by = end
 		}
 	}

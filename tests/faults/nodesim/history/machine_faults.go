@@ -36,6 +36,9 @@ func (m *machine) restart(d time.Duration) {
 		defer m.site.world.beginFault(harmsNodes)()
 	}
 	m.take("stop", d, func() {
+		stop := &faultPeriod{isStop: true, began: time.Now()}
+		m.site.world.faults = append(m.site.world.faults, stop)
+		defer func() { stop.ended = time.Now() }()
 		m.stopCleanly()
 		time.Sleep(d)
 	})
