@@ -353,7 +353,8 @@ func TestFollowerReachesAnEndThatIsGivenUp(t *testing.T) {
 	}
 	fetched, err := data.Region.AppendStored(nil)
 	noError(t, err)
-	if follower.add(fetched); follower.LogEndOffset() != 18 {
+	follower.add(fetched)
+	if follower.LogEndOffset() != 18 {
 		t.Errorf("the follower ends at %d, want 18", follower.LogEndOffset())
 	}
 }

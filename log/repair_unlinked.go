@@ -58,7 +58,8 @@ func (l *Log) endAppendsIfUnlinked(s *segment, path string) (*openSegment, uint3
 	if o == nil || !o.file.tryAcquire() {
 		return nil, 0, nil
 	}
-	if end := l.LogEndOffset(); s == l.segments.Load().active() {
+	if s == l.segments.Load().active() {
+		end := l.LogEndOffset()
 		if _, err := l.rollLocked(l.Config(), end, end, l.manager.nowMs()); err != nil {
 			o.file.release()
 			return nil, 0, err

@@ -35,7 +35,8 @@ func TestWrongTransactionIndexIsRebuiltBeforeItIsUsed(t *testing.T) {
 				l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize, c.IndexInterval = 2000, 100 }))
 				var txns []endedTxn
 				for i := int32(0); i < 30 || l.segments.Load().active().txnIndex.Load() == nil; i++ {
-					if txns = append(txns, appendTxn(t, l, r, i)); i == 29 {
+					txns = append(txns, appendTxn(t, l, r, i))
+					if i == 29 {
 						m.RunRolledFlush()
 						m.RunCheckpoint()
 					}

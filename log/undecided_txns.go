@@ -89,7 +89,8 @@ func (l *Log) AbortedTxnsIn(from, to int64) ([]AbortedTxn, error) {
 			return nil, damage
 		}
 		var txns []AbortedTxn
-		if segments := *seen.segments; err == nil {
+		if err == nil {
+			segments := *seen.segments
 			txns, err = l.collectAborted(segments[max(0, segments.floor(from)):], from, to)
 		}
 		if err == nil && l.damage.Load() != list {
