@@ -3,6 +3,7 @@
 package damage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -159,12 +161,12 @@ func (s *Service) accept(ctx context.Context, _ adminapi.Filter, loss adminapi.L
 		}
 		if errors.Is(err, log.ErrRepairOutdated) {
 			checks++
-			time.Sleep(repairPause)
+			_ = pace.Sleep(ctx, repairPause) // the loop checks ctx
 		} else if err != nil {
 			return none, protocol.Errorf(protocol.ErrKafkaStorageError, "%v", err)
 		}
 	}
-	return none, errNotLost
+	return none, cmp.Or(ctx.Err(), error(errNotLost))
 }
 
 // giveUp gives up a range with those of the markers that belong into it.
