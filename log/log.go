@@ -594,8 +594,8 @@ func (l *Log) reloadProducersBelowLocked(p *producer.StateManager, end, below, r
 		}
 		from := p.EndOffset()
 		err := l.completeProducersLocked(p, end, recall)
-		// The replay verifies no checksums, and nobody else would find the damage that has misled it. After an error the log would be offline.
-		// With a transaction that only seems to be open, readers of committed records would stop before the damage.
+		// Damage can make the replay fail, or leave a transaction open that has ended. In both cases we verify the batches, and note the damage.
+		// Otherwise the log would go offline, or readers of committed records would stop before the damage, and no repair would begin.
 		if isCorruptBatch(err) {
 			from = segments[max(0, segments.floor(from))].baseOffset
 		} else if err != nil || from >= end || p.FirstOpenTransaction() < 0 {

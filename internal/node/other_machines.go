@@ -10,7 +10,7 @@ import (
 var errOtherMachine = errors.New("clients of this node must log in, and its controller listener has no login, so it serves only this machine; " +
 	"set barnabas.cluster.secret on each node, or give that listener SASL or required certificates")
 
-// controllerDoor decides whether the controller listener serves other machines. Whoever is served there can change all metadata, so a
+// controllerDoor decides whether the controller listener serves other machines. A peer on that listener can change all metadata, so a
 // listener without a login would undo the logins of clients. A single node closes it to other machines. Several nodes need it, and
 // report an incident instead.
 type controllerDoor struct {

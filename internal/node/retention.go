@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A retention setting can go missing without anybody having decided that. A start can lack its file or a variable, and a recovery of
+// A retention setting can go missing although no operator has removed it. A start can lack its file or a variable, and a recovery of
 // the quorum can lose the newest changes of the metadata. The broker would then delete records by an older value or by the default. So
 // each broker remembers its retention. If it has become shorter in one of these two ways, the broker holds the longer one, and has an
 // incident until the operator writes a value.
