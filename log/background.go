@@ -19,7 +19,7 @@ import (
 // since the last note.
 func (m *Manager) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
-	m.cancel = cancel
+	m.cancel, m.stopped = cancel, ctx.Done()
 	if m.opts.NoBackground {
 		return
 	}

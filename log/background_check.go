@@ -222,11 +222,16 @@ func isSameFile(a, b File) bool {
 // stopped, or a read error may have passed. A replica without peers would otherwise never serve those offsets again.
 func (m *Manager) recheckDamage() {
 	for _, l := range m.currentLogs() {
+		// During a repair the bytes are intact before the producer state and the transaction indexes are.
+		if l.damage.Load() == nil || !l.repairMu.TryLock() {
+			continue
+		}
 		for _, d := range l.Damage() {
-			if l.isIntactAgain(d) && l.expireTxnIndexes(d) == nil && l.clearDamage(d.From, d.To) == nil {
+			if l.isIntactAgain(d) && l.clearIntact(OffsetRange{d.From, d.To}) == nil {
 				m.opts.Logger.Info("damaged records are intact again", "partition", l.partition, "firstOffset", d.From, "lastOffset", d.To-1)
 			}
 		}
+		l.repairMu.Unlock()
 	}
 }
 

@@ -115,7 +115,7 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 			}
 			if c == d.recoveryPoints {
 				entries = l.storedBounds().appendEntries(entries, tp, (*l.segments.Load())[0].baseOffset)
-				entries = l.appendTxnChecksums(l.appendDenseEntry(entries))
+				entries = l.appendTxnChecksums(l.appendDenseEntry(entries, offset))
 				entries = l.appendInventory(entries, offset)
 			}
 		}
@@ -126,7 +126,7 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 		if hasEntry && failure.Dir == d.path && m.logs[tp] == nil {
 			add(tp, offset, failure.gapsBelow)
 			if c == d.recoveryPoints {
-				entries = failure.bounds.appendEntries(entries, tp, 0)
+				entries = append(failure.bounds.appendEntries(entries, tp, 0), failure.lossEntries...)
 			}
 		}
 	}

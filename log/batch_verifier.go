@@ -94,7 +94,7 @@ func (l *Log) openVerifier(s *segment) (*batchVerifier, error) {
 	if !isActive {
 		endOffset, size = segments[i+1].baseOffset, s.size.Load()
 	}
-	o, err := l.acquireOrRecreate(s)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return nil, err
 	}
@@ -105,24 +105,6 @@ func (l *Log) openVerifier(s *segment) (*batchVerifier, error) {
 	*v = batchVerifier{log: l, open: o, seen: seen, known: known, size: size, endOffset: endOffset, isActive: isActive, next: s.baseOffset,
 		verifierWindow: verifierWindow{file: o.file.f, alignment: 1, buf: v.buf[:0]}}
 	return v, nil
-}
-
-// acquireOrRecreate is [Log.acquireSegment] for a reader. If the segment's file was removed while the broker ran, it puts an empty
-// file in its place. The segment's offsets are then found to be missing, and the rest of the log stays in service. It does not do
-// that if a sync of the segment is still to come, because that sync would succeed without the batches.
-func (l *Log) acquireOrRecreate(s *segment) (*openSegment, error) {
-	o, err := l.acquireSegment(s, false)
-	if !isNotExist(err) || errors.Is(err, errSegmentGone) {
-		return o, err
-	}
-	segments, endOffset, _ := l.segmentsAndEnd()
-	if i := segments.floor(s.baseOffset) + 1; i < len(segments) {
-		endOffset = segments[i].baseOffset
-	}
-	if endOffset > l.recoveryPoint.Load() || endOffset <= s.baseOffset {
-		return nil, err
-	}
-	return l.acquireSegment(s, true)
 }
 
 func (v *batchVerifier) close() {
@@ -278,13 +260,16 @@ func (v *batchVerifier) verifyOffsets(h batchHeader) error {
 	if h.baseOffset < v.next || h.lastOffset >= v.endOffset {
 		return v.corrupt(h.pos, fmt.Errorf("%w: %d to %d, not within %d to %d", errBatchOffsets, h.baseOffset, h.lastOffset, v.next, v.endOffset-1))
 	}
-	if h.baseOffset == v.next || h.end() == v.size {
+	switch {
+	case h.baseOffset == v.next, v.isBetweenHoles(h):
 		return nil
+	case !v.expectsGaps(h):
+		return v.verifyAfterRareGap(h)
 	}
 	// A gap lies before the batch. If damage has raised the base offset, only the following batch shows that.
 	following, err := v.headerAt(h.end())
 	switch {
-	case isCorruptBatch(err) && v.expectsGaps(h):
+	case isCorruptBatch(err):
 		return nil
 	case err != nil:
 		return err
@@ -292,10 +277,29 @@ func (v *batchVerifier) verifyOffsets(h batchHeader) error {
 		return nil
 	case following.baseOffset <= v.next+h.lastOffset-h.baseOffset:
 		return nil // this batch fits nowhere before the following one, so that one is wrong
-	case v.expectsGaps(h):
-		return v.corrupt(h.pos, errBothDoubted)
 	}
-	return v.corrupt(h.pos, fmt.Errorf("%w: %d to %d, but the next batch begins at %d", errBatchOffsets, h.baseOffset, h.lastOffset, following.baseOffset))
+	return v.corrupt(h.pos, errBothDoubted)
+}
+
+// verifyAfterRareGap is for a batch behind a gap, in a log that has gaps only if it has copied them from a formerly compacted one. More
+// likely, damage has raised the base offset. The following batch may be damaged too, so it is not enough that the two do not overlap. The
+// batches must go on in order until one continues another, or the segment ends where it should.
+func (v *batchVerifier) verifyAfterRareGap(first batchHeader) error {
+	const maxGaps = 8 // bounds the cost if each batch follows a gap
+	for h, gaps := first, 1; gaps <= maxGaps; gaps++ {
+		following, err := v.headerAt(h.end())
+		switch {
+		case h.end() == v.size && (v.isActive || h.lastOffset+1 == v.endOffset), err == nil && following.baseOffset == h.lastOffset+1:
+			return nil
+		case err != nil && !isCorruptBatch(err):
+			return err
+		case err != nil, following.baseOffset <= h.lastOffset, following.lastOffset >= v.endOffset:
+			return v.corrupt(first.pos, fmt.Errorf("%w: %d to %d follow a gap, and the next batches do not confirm them", errBatchOffsets,
+				first.baseOffset, first.lastOffset))
+		}
+		h = following
+	}
+	return nil
 }
 
 // verifyEpoch rejects a batch that alone contradicts the log's leader epochs. If a neighbor does so too, the epochs are probably
@@ -437,7 +441,7 @@ func (v *batchVerifier) findIntactBatch(pos int64, bad batchHeader) (batchHeader
 func (v *batchVerifier) resumesAt(pos int64, bad batchHeader) (h batchHeader, ok bool, err error) {
 	h, err = v.headerAt(pos)
 	if err == nil && h.baseOffset >= v.next && h.lastOffset < v.endOffset {
-		ok = v.isFollowedWithoutGap(h) || (bad.size > 0 && bad.end() == pos && bad.lastOffset+1 == h.baseOffset)
+		ok = v.isFollowedWithoutGap(h) || (bad.size > 0 && bad.end() == pos && bad.lastOffset+1 == h.baseOffset) || v.isBetweenHoles(h)
 		if !ok && v.expectsGaps(h) {
 			following, err := v.headerAt(h.end())
 			ok = h.end() == v.size || (err == nil && following.baseOffset > h.lastOffset)
@@ -450,6 +454,12 @@ func (v *batchVerifier) resumesAt(pos int64, bad batchHeader) (h batchHeader, ok
 		return h, false, nil
 	}
 	return h, ok, err
+}
+
+// isBetweenHoles reports whether a batch fills exactly the offsets between two known holes, as it does if a repair has got only this batch.
+func (v *batchVerifier) isBetweenHoles(h batchHeader) bool {
+	intact := v.log.withoutHoles([]OffsetRange{{h.baseOffset - 1, h.lastOffset + 2}})
+	return slices.Equal(intact, []OffsetRange{{h.baseOffset, h.lastOffset + 1}})
 }
 
 // report notes damage. It returns a [DamageError] if the damage keeps a reader from reading on from offset.

@@ -11,8 +11,8 @@ import (
 // not tell, because the topic may have been compacted earlier. So each log has a dense offset: a gap before a segment is damage
 // only if that segment begins above the dense offset.
 //
-// A log with several segments has the dense offset as an entry in the recovery point checkpoint. Apache Kafka and earlier
-// versions drop that entry when they write the file. The start then accepts the gaps that they can have left.
+// The dense offset is an entry in the recovery point checkpoint. Apache Kafka and earlier versions drop that entry when they write
+// the file. The start then accepts the gaps that they can have left, which lie below the recovery point.
 
 // densePrefix and a topic name make the name of the checkpoint entry for [Log.denseOffset].
 const densePrefix = checkpoint.OwnPrefix + "dense-from:"
@@ -64,9 +64,9 @@ func (l *Log) allowRepairedGaps(from, to int64) {
 	}
 }
 
-// appendDenseEntry appends the log's entry for the recovery point checkpoint.
-func (l *Log) appendDenseEntry(entries []checkpoint.PartitionOffset) []checkpoint.PartitionOffset {
-	if l.SegmentCount() == 1 {
+// appendDenseEntry appends the log's entry for a checkpoint that has the given recovery point. A young log needs none.
+func (l *Log) appendDenseEntry(entries []checkpoint.PartitionOffset, recoveryPoint int64) []checkpoint.PartitionOffset {
+	if recoveryPoint == 0 && l.SegmentCount() == 1 {
 		return entries
 	}
 	return append(entries, checkpoint.PartitionOffset{Partition: withPrefix(densePrefix, l.partition), Offset: l.denseOffset()})

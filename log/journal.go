@@ -2,6 +2,7 @@ package log
 
 import (
 	"cmp"
+	"errors"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -35,8 +36,9 @@ type journal struct {
 	sequence    atomic.Uint64 // of the newest frame; raised with mu held
 	lastName    atomic.Int64  // the files are named by numbers
 	buffers     freelist.List[[]byte]
+	creating    chan struct{} // held by the goroutine that creates a file for waiting writers
 
-	// mu is not held while a frame is written or synced. It may be locked while a log's mu is held, but not the other way round.
+	// mu is not held while a frame or a new file is written. It may be locked while a log's mu is held, but not the other way round.
 	mu          sync.Mutex
 	files       []*journalFile // in the order of their present use, oldest first
 	current     *journalFile   // nil until something is written
@@ -44,6 +46,10 @@ type journal struct {
 	isPreparing bool           // a goroutine prepares such a file
 	isEmptying  bool           // a goroutine empties the full files
 	closed      bool
+
+	unwrittenNotes map[*Log]journalTail // see journal_sync_notes.go
+	isNoting       bool                 // a goroutine writes them
+	isNoteDue      bool                 // noteSyncs was called since its last attempt
 }
 
 // journalFile is one file of the journal. The fields from salt on are guarded by journal.mu.
@@ -87,7 +93,10 @@ const (
 )
 
 func newJournal(d *dataDir) *journal {
-	return &journal{dir: d, maxFileSize: cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize)}
+	return &journal{
+		dir: d, maxFileSize: cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize),
+		creating: make(chan struct{}, 1), unwrittenNotes: map[*Log]journalTail{},
+	}
 }
 
 func (j *journal) fs() FS { return j.dir.manager.opts.FS }
@@ -118,14 +127,51 @@ func (j *journal) writableFileLocked() (*journalFile, error) {
 	return j.beginFileLocked()
 }
 
-// beginFileLocked makes a free file the current one. If there is none, it creates a small one, because writers are waiting.
-func (j *journal) beginFileLocked() (f *journalFile, err error) {
-	if i := slices.IndexFunc(j.files, func(f *journalFile) bool { return f.isFree }); i >= 0 {
-		f = j.files[i]
-		j.files = slices.Delete(j.files, i, i+1)
-	} else if f, err = j.createFile(journalMinFileSize); err != nil {
-		return nil, err
+var errNoFreeFile = errors.New("the journal has no free file")
+
+// reserve calls try with j.mu held, and returns its result. If that is errNoFreeFile, it creates a file and calls try again.
+func (j *journal) reserve(try func() (*journalFrame, error)) (*journalFrame, error) {
+	for {
+		j.mu.Lock()
+		frame, err := try()
+		j.mu.Unlock()
+		if !errors.Is(err, errNoFreeFile) {
+			return frame, err
+		}
+		if err := j.addFreeFile(); err != nil {
+			return nil, err
+		}
 	}
+}
+
+// addFreeFile creates a file, unless another goroutine has just done so. The file is small, because writers are waiting.
+func (j *journal) addFreeFile() error {
+	j.creating <- struct{}{}
+	defer func() { <-j.creating }()
+	j.mu.Lock()
+	hasFile := j.current != nil || slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.isFree })
+	j.mu.Unlock()
+	if hasFile {
+		return nil
+	}
+	f, err := j.createFile(journalMinFileSize)
+	if err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.files = append(j.files, f)
+	return nil
+}
+
+// beginFileLocked makes a free file the current one.
+func (j *journal) beginFileLocked() (*journalFile, error) {
+	i := slices.IndexFunc(j.files, func(f *journalFile) bool { return f.isFree })
+	if i < 0 {
+		return nil, errNoFreeFile
+	}
+	f := j.files[i]
+	j.files = slices.Delete(j.files, i, i+1)
 	f.isFree, f.size, f.logs = false, int64(f.blockSize), map[journalKey]bool{}
 	j.files, j.current = append(j.files, f), f
 	return f, nil
@@ -146,7 +192,7 @@ func (j *journal) markFullLocked(f *journalFile) {
 // truncated or leave the directory. The caller has set Log.truncating, and holds a log's mu unless the log is closed. If a log keeps batches
 // that are durable only in the journal, the caller must sync them first.
 func (j *journal) voidLogRecords(logs ...*Log) error {
-	frame, err := j.reserveVoid(logs)
+	frame, err := j.reserve(func() (*journalFrame, error) { return j.reserveVoidLocked(logs) })
 	if frame == nil {
 		return err
 	}
@@ -161,10 +207,8 @@ func (j *journal) voidLogRecords(logs ...*Log) error {
 	return nil
 }
 
-// reserveVoid returns a frame that voids the records of the logs, or nil if they have none.
-func (j *journal) reserveVoid(logs []*Log) (frame *journalFrame, err error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+// reserveVoidLocked returns a frame that voids the records of the logs, or nil if they have none.
+func (j *journal) reserveVoidLocked(logs []*Log) (frame *journalFrame, err error) {
 	var keys []journalKey
 	for _, l := range logs {
 		if key := journalKeyOf(l); j.hasLiveRecordsLocked(key) {

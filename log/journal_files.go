@@ -24,7 +24,7 @@ const (
 	zerosSize           = 256 << 10 // a new file is filled by writes of this size
 )
 
-// createFile creates a free file of about the given size, which the caller adds to j.files. The caller may hold j.mu.
+// createFile creates a free file of about the given size, which the caller adds to j.files.
 func (j *journal) createFile(size int64) (*journalFile, error) {
 	size = min(size, j.maxFileSize)
 	// The journal must not take the space that a nearly full disk has left for records and metadata.
@@ -152,12 +152,18 @@ func (j *journal) startEmptying() {
 // emptyFullFiles empties all files that are full or must be erased, also those that become so while it runs.
 func (j *journal) emptyFullFiles() {
 	var failed []*journalFile
+	var dropped []*Log
 	for f := j.nextToEmpty(failed); f != nil; f = j.nextToEmpty(failed) {
-		if err := j.emptyFile(f); err != nil {
+		logs, err := j.emptyFile(f)
+		if err != nil {
 			j.dir.warnRateLimited("empty a file of the journal", err)
 			failed = append(failed, f)
 		}
+		if !f.isOld { // a start writes recovery points that cover all batches
+			dropped = append(dropped, logs...)
+		}
 	}
+	j.renewSyncNotes(dropped) // only now, because the notes may fill a file, and would then be renewed for ever
 }
 
 // nextToEmpty returns the oldest file that can be emptied, and marks it as full. If there is none, it ends the emptying and returns nil.
@@ -181,8 +187,8 @@ func (j *journal) nextToEmpty(skipped []*journalFile) *journalFile {
 	return j.files[i]
 }
 
-// emptyFile syncs the logs that have records in a full file. It then makes the file free, or removes it.
-func (j *journal) emptyFile(f *journalFile) error {
+// emptyFile syncs the logs that have records in a full file, and frees the file. It returns those logs.
+func (j *journal) emptyFile(f *journalFile) ([]*Log, error) {
 	j.mu.Lock()
 	named, newest := maps.Clone(f.logs), f.newest
 	j.mu.Unlock()
@@ -191,12 +197,18 @@ func (j *journal) emptyFile(f *journalFile) error {
 	}
 	if f.isOld {
 		if err := j.dir.unloadedLogError(named); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	if err := j.syncLogs(named); err != nil {
-		return err
+	logs := slices.DeleteFunc(j.dir.logs(), func(l *Log) bool { return !named[journalKeyOf(l)] })
+	if err := j.syncLogs(logs); err != nil {
+		return nil, err
 	}
+	return logs, j.freeFile(f)
+}
+
+// freeFile makes a full file free, or removes it.
+func (j *journal) freeFile(f *journalFile) error {
 	j.mu.Lock()
 	f.closeHandles()
 	isReused := f.isReusable && f.capacity >= min(j.spareSize, j.maxFileSize) && len(j.files) <= journalMaxFiles
@@ -223,8 +235,8 @@ func (j *journal) emptyFile(f *journalFile) error {
 	return nil
 }
 
-func (j *journal) syncLogs(named map[journalKey]bool) error {
-	logs := slices.DeleteFunc(j.dir.logs(), func(l *Log) bool { return !named[journalKeyOf(l)] })
+func (j *journal) syncLogs(logs []*Log) error {
+	logs = slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool { return l.Err() == nil && l.syncedOffset.Load() >= l.LogEndOffset() })
 	if syncAll := j.dir.fileSystemSyncFunc(len(logs), sharedJournalSyncFrom); syncAll != nil {
 		return j.dir.syncBatchesTogether(logs, syncAll)
 	}

@@ -35,7 +35,7 @@ import (
 //	4  partition   4   its highest bit is set if all earlier records of the log are void, see [journal.voidLogRecords]
 //	8  topic id   16
 //	24 offset      8   everything below this offset is in the log's own files, or in earlier records
-//	32 batches         the log's batches, starting at that offset
+//	32 batches         the log's batches, starting at that offset. A sync note has none, see journal_sync_notes.go
 //
 // Version 1 is only read. Its header has the magic BNJOUR01, a generation that orders the files, the salt, and a CRC-32C. It has neither
 // blocks nor frames: each record follows a CRC-32C that covers the salt and that record.

@@ -3,9 +3,6 @@ package log
 import (
 	"bytes"
 	"cmp"
-	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -43,9 +40,15 @@ func (j *journal) list(entries []fs.DirEntry) (paths []string, err error) {
 	return paths, j.fs().SyncDir(j.path())
 }
 
+// journaledLog is what a start finds of one log in the journal.
+type journaledLog struct {
+	records  []journalRecord // without the sync notes
+	notedEnd int64           // the offset of the last sync note
+}
+
 // read reads the journal files that an earlier process has left, and returns the records that have not been voided. The
 // caller must call removeOldFiles once all logs have been loaded and synced.
-func (j *journal) read(paths []string) (map[journalKey][]journalRecord, error) {
+func (j *journal) read(paths []string) (map[journalKey]journaledLog, error) {
 	contents := map[*journalFile]*journalContent{}
 	var files []*journalFile
 	for _, path := range paths {
@@ -70,25 +73,31 @@ func (j *journal) read(paths []string) (map[journalKey][]journalRecord, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.files = files
-	records := map[journalKey][]journalRecord{}
+	logs := map[journalKey]journaledLog{}
 	for _, f := range files {
 		j.sequence.Store(max(j.sequence.Load(), contents[f].last))
 		for _, r := range contents[f].records {
 			// A log's offsets go back only after a truncation. So if they do, a damaged frame had the record that voids the earlier ones.
-			earlier := records[r.key]
+			earlier := logs[r.key].records
 			goesBack := isDamaged && len(r.batches) > 0 && len(earlier) > 0 && r.offset < earlier[len(earlier)-1].end()
 			if r.voids || goesBack {
-				delete(records, r.key)
+				delete(logs, r.key)
 				j.orderBeforeLocked(r.key, f)
 				j.forgetLocked(r.key)
 			}
-			if !r.voids {
-				f.logs[r.key] = true
-				records[r.key] = append(records[r.key], r)
+			if r.voids {
+				continue
 			}
+			found := logs[r.key]
+			if r.isSyncNote() {
+				found.notedEnd = r.offset
+			} else {
+				found.records = append(found.records, r)
+			}
+			f.logs[r.key], logs[r.key] = true, found
 		}
 	}
-	return records, nil
+	return logs, nil
 }
 
 // removeOldFiles ends a start: it removes the files that an earlier process has left, and the directory if no file has to stay.
@@ -125,14 +134,14 @@ func (r *journalRecord) end() int64 {
 	return end
 }
 
-// syncedEndIn returns the offset up to which a log was synced, as far as its records in the journal show.
-func syncedEndIn(records []journalRecord) int64 {
-	for _, r := range slices.Backward(records) {
+// syncedEnd returns the offset up to which the log was synced, as far as the journal shows.
+func (l journaledLog) syncedEnd() int64 {
+	for _, r := range slices.Backward(l.records) {
 		if r.followsSynced {
-			return r.end()
+			return max(l.notedEnd, r.end())
 		}
 	}
-	return 0
+	return l.notedEnd
 }
 
 // isFirstSegmentInJournal reports whether the journal has the batches with which the log began. The file of a log's first segment is
@@ -164,9 +173,9 @@ func (r *logLoad) restoreFromJournal(o *openSegment, pos, next, limit int64) err
 	if !r.mayRestoreAt(next) {
 		return nil
 	}
-	lost, err := findLostBatches(r.journaled, next, limit)
-	if err != nil || len(lost.batches) == 0 {
-		return err
+	lost := findLostBatches(r.journaled, next, limit)
+	if len(lost.batches) == 0 {
+		return nil
 	}
 	if continues, err := r.continuesSegment(&lost, o, pos); err != nil {
 		return err
@@ -184,10 +193,7 @@ func (r *logLoad) restoreFromJournal(o *openSegment, pos, next, limit int64) err
 func (r *logLoad) restoreBefore(o *openSegment, start, end, from, to int64) (pos int64, err error) {
 	for from < to {
 		from = r.nextRestorable(from, to)
-		lost, err := findLostBatches(r.journaled, from, to)
-		if err != nil {
-			return 0, err
-		}
+		lost := findLostBatches(r.journaled, from, to)
 		pos = end
 		for _, batch := range lost.batches {
 			pos -= int64(len(batch))
@@ -228,7 +234,9 @@ type lostBatches struct {
 }
 
 // findLostBatches returns the batches in a log's records from the offset next on, up to a gap or to the offset limit.
-func findLostBatches(records []journalRecord, next, limit int64) (lost lostBatches, err error) {
+//
+// A record is read from the segment's file, so even a valid frame can have a damaged batch. That counts as a gap.
+func findLostBatches(records []journalRecord, next, limit int64) (lost lostBatches) {
 	lost.end = next
 	for _, record := range records {
 		if record.offset > lost.end {
@@ -237,7 +245,7 @@ func findLostBatches(records []journalRecord, next, limit int64) (lost lostBatch
 		for b := record.batches; len(b) > 0; {
 			h, err := parseBatchHeader(b, 0)
 			if err != nil || h.size > int64(len(b)) {
-				return lost, fmt.Errorf("the journal has an invalid batch: %w", errors.Join(err, io.ErrUnexpectedEOF))
+				break
 			}
 			batch := b[:h.size]
 			b = b[h.size:]
@@ -245,8 +253,8 @@ func findLostBatches(records []journalRecord, next, limit int64) (lost lostBatch
 			case h.lastOffset == next-1:
 				lost.previous = batch
 			case h.lastOffset < lost.end:
-			case h.lastOffset >= limit, h.magic >= 2 && h.baseOffset < lost.end:
-				return lost, nil
+			case h.lastOffset >= limit, h.magic >= 2 && h.baseOffset < lost.end, protocol.CheckCRC(batch) != nil:
+				return lost
 			default:
 				if len(lost.batches) == 0 {
 					lost.first, lost.isV1 = h, record.isV1
@@ -255,7 +263,7 @@ func findLostBatches(records []journalRecord, next, limit int64) (lost lostBatch
 			}
 		}
 	}
-	return lost, nil
+	return lost
 }
 
 // continuesSegment reports whether the lost batches belong to the same history as those in the segment, which end at the position size.

@@ -62,7 +62,7 @@ func TestTruncatedRecordsStayVoidAfterFailedSyncOfJournal(t *testing.T) {
 	for _, l := range []*Log{logs[0], logs[1], logs[1]} {
 		appendDurably(t, l)
 	}
-	m.dirs[0].journal.isEmptying = true // and so it stays
+	m.dirs[0].journal.isEmptying, m.dirs[0].journal.isNoting = true, true // and so they stay
 	mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
 	fsys.failAfter(2, 1, syscall.EIO)
 	syncInOneRound(logs[:1])
@@ -112,6 +112,7 @@ func TestTruncatedRecordsStayVoidAfterUnfinishedShutdown(t *testing.T) {
 	options := func(o *ManagerOptions) { o.FS, o.journalFileSize = fsys, 1 }
 	m := testManager(t, dir, options)
 	l, j := testLog(t, m, nil), m.dirs[0].journal
+	j.isNoting = true // sync notes would take files too
 	other, err := m.Create(protocol.TopicPartition{Topic: "other"}, protocol.UUID{2}, nil, "")
 	if err != nil {
 		t.Fatal(err)

@@ -118,7 +118,7 @@ func (j *journal) reserveTails(tails []journalTail) *journalFrame {
 			return nil // the logs then sync their own files, which reports the error
 		}
 	}
-	frame, err := j.reserveUnlessOutdated(tails, buf)
+	frame, err := j.reserve(func() (*journalFrame, error) { return j.reserveUnlessOutdatedLocked(tails, buf) })
 	if err != nil {
 		j.dir.warnRateLimited("write the journal", err)
 	}
@@ -136,9 +136,7 @@ func (t *journalTail) appendRecord(buf []byte) ([]byte, bool) {
 	return buf, err == nil
 }
 
-func (j *journal) reserveUnlessOutdated(tails []journalTail, buf []byte) (*journalFrame, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (j *journal) reserveUnlessOutdatedLocked(tails []journalTail, buf []byte) (*journalFrame, error) {
 	// A truncation sets Log.truncating before it calls journal.voidLogRecords, which locks j.mu. So either this check sees the
 	// truncation, or the voiding record comes after these records.
 	for i := range tails {

@@ -47,9 +47,9 @@ type logLoad struct {
 	logStart      int64 // log start offset from the checkpoint; 0 if it has no entry
 	highWatermark int64 // high watermark from the checkpoint
 	note          *progressNote
-	journal       map[journalKey][]journalRecord // journal records of all logs in the data directory
-	failed        bool                           // a write or sync failed, so the page cache may differ from the disk
-	lostMemory    bool                           // the page cache may have been lost (reboot), and unsynced data with it
+	journal       map[journalKey]journaledLog // journal records of all logs in the data directory
+	failed        bool                        // a write or sync failed, so the page cache may differ from the disk
+	lostMemory    bool                        // the page cache may have been lost (reboot), and unsynced data with it
 	// An offset gap between segments means lost data if it lies above logLoad.gapsAllowedBelow.
 	// gapsBelow is -1 if it is unknown.
 	gapsBelow int64

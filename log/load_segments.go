@@ -8,9 +8,10 @@ import (
 // recoverSegments checks and repairs the segments that may be damaged, and returns the log end offset.
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
-	r.journaled = r.journal[journalKeyOf(l)]
+	journaled := r.journal[journalKeyOf(l)]
+	r.journaled = journaled.records
 	if r.keepsEnd {
-		r.journalEnd = syncedEndIn(r.journaled)
+		r.journalEnd = journaled.syncedEnd()
 	}
 	if err := r.replaceMissingFirstSegment(); err != nil {
 		return 0, err

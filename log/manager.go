@@ -207,9 +207,10 @@ type Manager struct {
 	duplicates []duplicateLogs // partitions with two logs; used only during startup
 	absentDirs []protocol.UUID // see NoteAbsentDirs
 
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	kick   chan struct{} // wakes the background loop when something is to be deleted
+	cancel  context.CancelFunc
+	stopped <-chan struct{} // closed by cancel
+	wg      sync.WaitGroup
+	kick    chan struct{} // wakes the background loop when something is to be deleted
 }
 
 // OpenManager locks the data directories, checks or writes their meta.properties, and loads their logs. It recovers

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -22,7 +23,7 @@ type dirLoad struct {
 	dir     *dataDir
 	clean   bool
 	names   []string // names of its subdirectories
-	journal map[journalKey][]journalRecord
+	journal map[journalKey]journaledLog
 	// stoppedEpoch is the broker epoch in the marker of the clean shutdown, -1 for none.
 	stoppedEpoch int64
 
@@ -412,7 +413,8 @@ func (r *dirLoad) handleLoadFailure(l *Log, err error) {
 		return
 	}
 	failure := &brokenLog{StorageError: StorageError{Dir: r.dir.path, Op: "load " + l.partition.String(), Err: err},
-		log: l, offsets: map[*dirCheckpoint]int64{}, gapsBelow: r.gapsBelowOf(l.partition, math.MaxInt64), bounds: r.boundsOf(l.partition)}
+		log: l, offsets: map[*dirCheckpoint]int64{}, gapsBelow: r.gapsBelowOf(l.partition, math.MaxInt64), bounds: r.boundsOf(l.partition),
+		lossEntries: r.lossEntriesOf(l.partition)}
 	l.segments.Store(&segmentList{newSegment(0, m.nowMs())}) // never read, but deleting the log needs a list of segments
 	r.dir.logCount.Add(1)
 	for file, offsets := range map[*dirCheckpoint]map[protocol.TopicPartition]int64{
@@ -443,6 +445,21 @@ type brokenLog struct {
 	offsets   map[*dirCheckpoint]int64 // the log's offset in each checkpoint file at startup
 	gapsBelow int64                    // see gaps.go
 	bounds    CompactionBounds
+
+	lossEntries []checkpoint.PartitionOffset
+}
+
+// lossEntriesOf returns the entries of the recovery point checkpoint by which a start notices that a log lacks a segment or an abort. Without
+// them, the start that succeeds in loading the log would take such a loss for the work of compaction.
+func (r *dirLoad) lossEntriesOf(tp protocol.TopicPartition) (entries []checkpoint.PartitionOffset) {
+	if offset, ok := r.own[withPrefix(densePrefix, tp)]; ok {
+		entries = append(entries, checkpoint.PartitionOffset{Partition: withPrefix(densePrefix, tp), Offset: offset})
+	}
+	sums := r.txnChecksums[tp]
+	for _, base := range slices.Sorted(maps.Keys(sums)) {
+		entries = append(entries, txnChecksumEntry(tp, base, sums[base]))
+	}
+	return appendInventoryEntries(entries, tp, slices.Sorted(slices.Values(r.inventories[tp])))
 }
 
 func (r *dirLoad) addLoaded(l *Log, unsynced bool) {

@@ -55,26 +55,31 @@ func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *prot
 	type span struct {
 		segment    *segment
 		start, end int64
+		limit      int64 // the offset at which it ends
 	}
 	var spans []span
-	for {
+	for limit := below; ; {
 		start := max(0, end-size)
 		if start > 0 {
 			if start, err = l.indexedPositionAtOrBefore(segments[i], start); err != nil {
 				return err
 			}
 		}
-		spans = append(spans, span{segment: segments[i], start: start, end: end})
+		spans = append(spans, span{segment: segments[i], start: start, end: end, limit: limit})
 		size -= end - start
 		if size <= 0 || i == 0 {
 			break
 		}
+		end, limit = segments[i-1].size.Load(), segments[i].baseOffset
 		i--
-		end = segments[i].size.Load()
 	}
 	for _, s := range slices.Backward(spans) {
-		if err := l.scanByteRange(s.segment, s.start, s.end, see); err != nil {
+		next, err := l.scanByteRange(s.segment, s.start, s.end, see)
+		if err != nil {
 			return err
+		}
+		if next != s.limit && s.limit > l.denseOffset() && segments.hasBase(s.limit) {
+			return errNoBatch // the segment is short, or the next one is missing
 		}
 	}
 	return nil
@@ -91,28 +96,29 @@ func (l *Log) indexedPositionAtOrBefore(s *segment, pos int64) (int64, error) {
 	return int64(e.Value), err
 }
 
-func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.RecordBatch)) error {
+// scanByteRange returns the offset after the last batch that it has seen.
+func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.RecordBatch)) (next int64, _ error) {
 	if start >= end {
-		return nil
+		return s.baseOffset, nil
 	}
 	o, err := l.acquireSegment(s, false)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer o.file.release()
 	scan := l.manager.longScanners.Get().(*batchScanner)
 	defer l.manager.longScanners.Put(scan)
 	scan.reset(o.file.f, o.path, start, end)
-	for next := s.baseOffset; ; next = scan.header.lastOffset + 1 {
+	for next = s.baseOffset; ; next = scan.header.lastOffset + 1 {
 		ok, err := scan.scan()
 		if err != nil || !ok {
-			return err
+			return next, err
 		}
 		if scan.header.baseOffset < next {
-			return offsetConflictError(o.path, &scan.header, "the lowest possible is", next)
+			return 0, offsetConflictError(o.path, &scan.header, "the lowest possible is", next)
 		}
 		if err := scan.checkSmallBatch(); err != nil {
-			return err
+			return 0, err
 		}
 		if scan.header.magic >= 2 {
 			see(&scan.batch)

@@ -74,6 +74,9 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 	if err := r.copyUpTo(r.to, false); err != nil {
 		return 0, err
 	}
+	if err := r.verifyNeighbors(); err != nil {
+		return 0, err
+	}
 	cuts, err := r.findCuts()
 	if err != nil {
 		return 0, err
@@ -114,7 +117,7 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 func (r *replacement) release(mayMislead bool) error {
 	l := r.log
 	if !mayMislead {
-		if err := l.clearDamage(r.from, r.to); err != nil {
+		if err := l.clearIntact(OffsetRange{r.from, r.to}); err != nil {
 			return err
 		}
 	}

@@ -19,6 +19,33 @@ type cut struct {
 	hasBadBytes bool
 }
 
+// verifyNeighbors returns [ErrRepairOutdated] if the damage reaches further than the replacement, and notes that. A segment that has become
+// shorter leaves no bad bytes. The copy would close its end, and the offsets before the copy would pass for a gap.
+func (r *replacement) verifyNeighbors() error {
+	l, known := r.log, r.log.damage.Load()
+	for _, offset := range []int64{r.from - 1, r.to} {
+		segments := *l.segments.Load()
+		if offset < l.LocalStartOffset() || offset >= l.LogEndOffset() {
+			continue
+		}
+		v, err := l.openVerifier(segments[max(segments.floor(offset), 0)])
+		if err != nil {
+			return err
+		}
+		if err = v.seek(offset); err == nil {
+			_, err = v.advance(offset)
+		}
+		v.close()
+		if err != nil && !errors.Is(err, ErrDamaged) {
+			return err
+		}
+	}
+	if l.damage.Load() != known {
+		return ErrRepairOutdated
+	}
+	return nil
+}
+
 // findCuts returns the cuts of all segments that overlap the replacement.
 func (r *replacement) findCuts() (cuts []cut, err error) {
 	l := r.log
@@ -134,19 +161,15 @@ type intactBatches struct {
 	err    error
 }
 
-// walkIntactBatches begins a walk at or before the batch with offset. The segment has size bytes, and ends at the offset limit. If its file
-// has disappeared, an empty one takes its place. The caller must close the walk.
+// walkIntactBatches begins a walk at or before the batch with offset. The segment has size bytes, and ends at the offset limit.
+// The caller must close the walk.
 func (l *Log) walkIntactBatches(s *segment, size, limit, offset int64) (*intactBatches, error) {
 	w := &intactBatches{}
 	if size == 0 {
 		return w, nil
 	}
 	var err error
-	if w.open, err = l.acquireSegment(s, false); isNotExist(err) && !l.isSegmentGone(s) {
-		w.open, err = l.acquireSegment(s, true)
-		l.nameChanges.Add(1)
-	}
-	if err != nil {
+	if w.open, err = l.acquireSegment(s, false); err != nil {
 		return nil, err
 	}
 	info, err := w.open.file.f.Stat()

@@ -8,6 +8,27 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
+// replaceRemovedSegment is [Log.acquireSegment] for a segment whose file was removed while it was closed. It puts an empty file in its
+// place, and notes its offsets as damaged. The log would otherwise go offline, and get no repair. cause is the error of opening the file.
+func (l *Log) replaceRemovedSegment(s *segment, cause error) (*openSegment, error) {
+	segments, end, _ := l.segmentsAndEnd()
+	i := segments.floor(s.baseOffset)
+	if i < 0 || segments[i] != s {
+		return nil, cause
+	}
+	if i+1 < len(segments) {
+		end = segments[i+1].baseOffset
+	}
+	o, err := l.acquireSegment(s, true)
+	if err != nil {
+		return nil, err
+	}
+	l.nameChanges.Add(1)
+	// The damage is known even if it cannot be stored.
+	_ = l.noteDamage(Damage{From: s.baseOffset, To: end, File: o.path, Cause: errMissingBatches.Error(), IsMissing: true})
+	return o, nil
+}
+
 // restoreIfUnlinked writes the file of an open segment again if it has been removed. Reads still work until the segment is closed, so the
 // loss would otherwise show only later, when this copy is gone.
 func (l *Log) restoreIfUnlinked(s *segment) error {

@@ -321,6 +321,9 @@ func (l *Log) acquireSegment(s *segment, create bool) (*openSegment, error) {
 			s.open.CompareAndSwap(o, nil)
 		}
 		o, err := l.openSegment(s, create)
+		if isNotExist(err) && !create && s.size.Load() > 0 && l.manager.running.Load() {
+			return l.replaceRemovedSegment(s, err)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -45,13 +45,17 @@ func (l *Log) appendInventory(entries []checkpoint.PartitionOffset, recoveryPoin
 	if l.isCompacting.Load() || l.SegmentCount() == 1 {
 		return entries
 	}
-	for bases := range slices.Chunk(l.segments.Load().inventory(min(l.denseOffset(), recoveryPoint)), segmentsPerInventoryEntry) {
+	return appendInventoryEntries(entries, l.partition, l.segments.Load().inventory(min(l.denseOffset(), recoveryPoint)))
+}
+
+func appendInventoryEntries(entries []checkpoint.PartitionOffset, tp protocol.TopicPartition, sortedBases []int64) []checkpoint.PartitionOffset {
+	for bases := range slices.Chunk(sortedBases, segmentsPerInventoryEntry) {
 		name := []byte(inventoryPrefix)
 		for i, base := range bases[1:] {
 			name = append(strconv.AppendInt(name, base-bases[i], 36), '.')
 		}
 		name = append(strconv.AppendInt(name, bases[0], 36), ':')
-		entries = append(entries, checkpoint.PartitionOffset{Partition: withPrefix(string(name), l.partition), Offset: bases[0]})
+		entries = append(entries, checkpoint.PartitionOffset{Partition: withPrefix(string(name), tp), Offset: bases[0]})
 	}
 	return entries
 }

@@ -115,6 +115,9 @@ func (r *segmentsReplay) do(what string, args []string) string {
 		r.behind = r.behind || ok
 		// After a truncation into a batch Apache names the next segment after the log end offset. We name it after the
 		// end of the last batch, see gaps.go.
+		if r.log.missing != 0 {
+			r.log.allowGapsBelow(r.log.LogEndOffset())
+		}
 		r.log.missing = 0
 		return fmt.Sprint(ok)
 	case "retain":

@@ -249,6 +249,7 @@ func (s *syncer) syncOwnFiles(l *Log) {
 			err = failure
 		}
 		l.notifyWaiters(err)
+		s.dir.journal.noteOwnSync(l)
 	}
 	if s.dir.manager.opts.NoBackground {
 		run()

@@ -158,7 +158,7 @@ func (l *Log) maxTimestampOfLocked(s *segment) (int64, error) {
 // findMaxTimestamp returns the largest timestamp of a closed segment and its offset. It uses the last time index entry if
 // the batches confirm that entry, and otherwise scans all batches.
 func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
-	o, err := l.acquireOrRecreate(s)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -25,6 +25,9 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	if offset < l.logEndOffset.Load() {
 		defer l.pauseCleanerForTruncation(offset)()
 	}
+	if journal := l.location.Load().dir.journal; journal.hasLiveRecords(l) {
+		defer journal.renewSyncNotes([]*Log{l})
+	}
 	var waiters []durableWaiter
 	defer func() { failTruncatedWaiters(waiters) }()
 	l.mu.Lock()

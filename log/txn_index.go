@@ -27,12 +27,15 @@ func (l *Log) appendTxnChecksums(entries []checkpoint.PartitionOffset) []checkpo
 	for _, s := range *l.segments.Load() {
 		if x := s.txnIndex.Load(); x != nil {
 			if sum := x.Checksum(); sum != 0 {
-				name := withPrefix(fmt.Sprintf("%s%d:", txnChecksumPrefix, s.baseOffset), l.partition)
-				entries = append(entries, checkpoint.PartitionOffset{Partition: name, Offset: sum})
+				entries = append(entries, txnChecksumEntry(l.partition, s.baseOffset, sum))
 			}
 		}
 	}
 	return entries
+}
+
+func txnChecksumEntry(tp protocol.TopicPartition, base, sum int64) checkpoint.PartitionOffset {
+	return checkpoint.PartitionOffset{Partition: withPrefix(fmt.Sprintf("%s%d:", txnChecksumPrefix, base), tp), Offset: sum}
 }
 
 // txnChecksums are the stored checksums of one log's transaction indexes, by base offset.
@@ -153,12 +156,23 @@ func (l *Log) replaceTxnIndexLocked(s *segment, entries []AbortedTxn) error {
 	return nil
 }
 
-// expireTxnIndexes is called before damage that has vanished without a repair leaves the list. If transaction indexes were rebuilt without
-// its batches, their next reader rebuilds them once more, also after a crash.
-func (l *Log) expireTxnIndexes(d Damage) error {
-	if !d.MayLackAborts {
-		return nil
+// clearIntact takes offsets that have their original bytes again off the list of damage. If transaction indexes were rebuilt without those
+// batches, their next reader rebuilds them once more, also after a crash. No rebuild may be under way meanwhile: it has passed over the batches,
+// and its result would count as complete.
+func (l *Log) clearIntact(intact OffsetRange) error {
+	l.txnReplayMu.Lock()
+	defer l.txnReplayMu.Unlock()
+	for _, d := range l.Damage() {
+		if d.MayLackAborts && d.From < intact.To && intact.From < d.To {
+			if err := l.expireTxnIndexes(d); err != nil {
+				return err
+			}
+		}
 	}
+	return l.clearDamage(intact.From, intact.To)
+}
+
+func (l *Log) expireTxnIndexes(d Damage) error {
 	l.mu.Lock()
 	segments := *l.segments.Load()
 	for _, s := range segments[max(0, segments.floor(d.From)) : segments.floor(d.To-1)+1] {

@@ -236,7 +236,10 @@ func (s *storedSegment) offsetsOf(from, to int64) log.OffsetRange {
 // damage tries to damage the machine's replica of a partition, and reports whether it has.
 func (m *machine) damage(tp protocol.TopicPartition) bool {
 	w := m.site.world
-	segments := slices.DeleteFunc(m.readSegments(tp), func(s *storedSegment) bool { return len(s.batches) == 0 })
+	// Without syncs, nothing records a log's end at once. After a kill, damage there looks like a write that has not happened.
+	segments := slices.DeleteFunc(m.readSegments(tp), func(s *storedSegment) bool {
+		return len(s.batches) == 0 || (!w.isDurable() && s.next == math.MaxInt64)
+	})
 	for try := 0; try < 5 && len(segments) > 0; try++ {
 		s := oneOf(segments...)
 		hurt := m.chooseInjury(s, oneOf(s.batches...), m.site.isCompacted(tp.Topic))

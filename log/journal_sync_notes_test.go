@@ -1,0 +1,58 @@
+package log
+
+import (
+	"testing"
+)
+
+func TestStartCutsNoBatchThatWasSyncedOutsideTheJournal(t *testing.T) {
+	for name, write := range map[string]func(t *testing.T, l, other *Log){
+		"large batches": func(t *testing.T, l, _ *Log) {
+			for range 4 {
+				mustAppend(t, l, testBatch(t, 1, journalMaxTailSize, 1))
+				l.WaitDurable(l.LogEndOffset(), func(err error) { noError(t, err) })
+			}
+		},
+		"the journal has moved on": func(t *testing.T, l, other *Log) {
+			for range 4 {
+				appendDurably(t, l)
+			}
+			for range 100 {
+				appendDurably(t, other)
+			}
+		},
+		"a truncation has voided the records": func(t *testing.T, l, _ *Log) {
+			for range 6 {
+				appendDurably(t, l)
+			}
+			_, err := truncateTo(l, 4)
+			noError(t, err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fsys := newFaultyFS()
+			m, logs := openPartitions(t, fsys, 2, func(o *ManagerOptions) { o.journalFileSize, o.BootID, o.NodeID, o.NoBackground = 8<<10, "1", 1, true })
+			write(t, logs[0], logs[1])
+			kill(m)
+			fsys.damage(t, logs[0].Dir()+"/"+segmentName(0, logSuffix), func(b []byte) []byte { b[90] ^= 1; return b })
+			m = testManager(t, logs[0].DataDir(), func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
+			wantHoles(t, m.Get(logs[0].partition), 4, OffsetRange{0, 1})
+		})
+	}
+}
+
+func TestDamagedBatchInAValidFrameKeepsNoLogOffline(t *testing.T) {
+	fsys := newFaultyFS()
+	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.BootID, o.NodeID, o.NoBackground = "1", 1, true })
+	l := logs[0]
+	mustAppend(t, l, testBatch(t, 1, 100, 1))
+	o, err := l.acquireSegment(l.segments.Load().active(), false)
+	noError(t, err)
+	_, err = o.file.f.WriteAt(make([]byte, 80), 0)
+	noError(t, err)
+	o.file.release()
+	l.WaitDurable(1, func(err error) { noError(t, err) })
+	appendDurably(t, l)
+	kill(m)
+	m = testManager(t, l.DataDir(), func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
+	wantHoles(t, m.Get(l.partition), 2, OffsetRange{0, 1})
+}

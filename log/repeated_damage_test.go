@@ -1,0 +1,181 @@
+package log
+
+import (
+	"encoding/binary"
+	"errors"
+	"os"
+	"slices"
+	"testing"
+)
+
+// These tests damage a log twice, or combine damage with another fault. Each segment has five of plainBatches.
+
+// rewrite changes a segment's file, and tells the log nothing.
+func (r *repairedReplica) rewrite(base int64, change func([]byte) []byte) {
+	r.t.Helper()
+	r.fsys.damage(r.t, r.Dir()+"/"+segmentName(base, logSuffix), change)
+}
+
+func (r *repairedReplica) restart() {
+	r.t.Helper()
+	mustClose(r.t, r.manager)
+	r.start(r.fsys.disk.AfterKill(), "boot-1")
+}
+
+// repairAll repairs the known damage, and then what a reader finds.
+func (r *repairedReplica) repairAll(source *repairedReplica) {
+	r.t.Helper()
+	for try := 0; len(r.Damage()) > 0 && try < 9; try++ {
+		holes := holesOf(r.Log)
+		if err := r.repairFrom(source, holes[len(holes)-1]); !errors.Is(err, ErrRepairOutdated) {
+			noError(r.t, err)
+		}
+	}
+	r.readAndRepair(source)
+}
+
+func TestRepairHidesNoLaterLossBesideItsRange(t *testing.T) {
+	batches := plainBatches(t, 18)
+	source, size := newRepairedReplica(t, false, batches...), len(batches[0])
+	for name, damage := range map[string]func(*repairedReplica){
+		"short segment":   func(r *repairedReplica) { r.rewrite(5, func(b []byte) []byte { return b[:size] }) },
+		"missing segment": func(r *repairedReplica) { r.remove(5, segmentSuffixes...) },
+		"short segment that ends with a raised offset": func(r *repairedReplica) {
+			r.rewrite(5, func(b []byte) []byte { b[size+7] = 7; return b[:2*size] })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRepairedReplica(t, false, batches...)
+			r.flip(8, 70)
+			mustClose(t, r.manager)
+			damage(r)
+			r.start(r.fsys.disk.AfterKill(), "boot-1")
+			r.repairAll(source)
+			r.want(batches...)
+		})
+	}
+}
+
+func TestBatchWithARaisedOffsetIsNotServedBeforeAnotherOne(t *testing.T) {
+	batches := plainBatches(t, 18)
+	for _, second := range []uint64{3, 1 << 16} {
+		r := newRepairedReplica(t, false, batches...)
+		mustClose(t, r.manager)
+		r.rewrite(0, func(b []byte) []byte {
+			binary.BigEndian.PutUint64(b, 1)
+			binary.BigEndian.PutUint64(b[len(batches[0]):], second)
+			return b
+		})
+		r.start(r.fsys.disk.AfterKill(), "boot-1")
+		if data, err := r.ReadLocal(0, 1, UpToLogEnd, true); !errors.Is(err, ErrDamaged) {
+			t.Errorf("before a batch at %d: %+v, %v", second, data, err)
+		}
+	}
+}
+
+func TestFollowerServesTheGapsOfAFormerlyCompactedLog(t *testing.T) {
+	var batches [][]byte
+	var offsets []int64
+	for i := range int64(14) {
+		batches, offsets = append(batches, keyedAt(t, 3*i, 0, "key", "value")), append(offsets, 3*i)
+	}
+	r := newRepairedReplica(t, false, batches...)
+	r.restart()
+	if got := readAll(t, r.Log, 1); !slices.Equal(got, offsets) || len(r.Damage()) > 0 {
+		t.Errorf("it serves %v, and reports %v", got, r.Damage())
+	}
+}
+
+func TestShortSegmentIsFoundIfTheCheckpointIsOlderThanTheRoll(t *testing.T) {
+	batches := plainBatches(t, 7)
+	r := newRepairedReplica(t, false, batches[:5]...)
+	noError(t, r.location.Load().dir.recoveryPoints.write())
+	r.add(batches[5])
+	r.add(batches[6])
+	noError(t, r.Flush())
+	r.remove(0, indexSuffix)
+	r.rewrite(0, func(b []byte) []byte { return b[:len(batches[0])] })
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	r.repairAll(newRepairedReplica(t, false, batches...))
+	r.want(batches...)
+}
+
+func TestMissingSegmentIsFoundAfterAStartThatCouldNotLoadTheLog(t *testing.T) {
+	batches := plainBatches(t, 18)
+	r := newRepairedReplica(t, false, batches...)
+	mustClose(t, r.manager)
+	r.remove(5, segmentSuffixes...)
+	disk, obstacle := r.fsys.disk.AfterKill(), r.Dir()+"/"+segmentName(15, txnIndexSuffix)
+	noError(t, disk.MkdirAll(obstacle, os.ModePerm))
+	m := testManager(t, "/data", func(o *ManagerOptions) { o.FS, o.BootID, o.Config = faultyOn(disk), "boot-1", r.cfg })
+	if len(m.Broken()) != 1 {
+		t.Fatalf("broken logs: %v", m.Broken())
+	}
+	mustClose(t, m)
+	noError(t, disk.RemoveAll(obstacle))
+	r.start(disk.AfterKill(), "boot-1")
+	r.repairAll(newRepairedReplica(t, false, batches...))
+	r.want(batches...)
+}
+
+func TestRemovedActiveSegmentKeepsItsLogInService(t *testing.T) {
+	batches := plainBatches(t, 19)
+	for name, use := range map[string]func(*repairedReplica){
+		"append": func(r *repairedReplica) { r.add(batches[18]) },
+		"truncation": func(r *repairedReplica) {
+			_, err := r.TruncateTo(17, repairTestEpoch)
+			noError(r.t, err)
+			for _, b := range batches[r.LogEndOffset():] {
+				r.add(b)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRepairedReplica(t, false, batches[:16]...)
+			r.add(batches[16])
+			r.add(batches[17])
+			r.mu.Lock()
+			noError(t, r.closeSegmentLocked(r.segments.Load().active()))
+			r.mu.Unlock()
+			r.remove(15, logSuffix)
+			use(r)
+			r.repairAll(newRepairedReplica(t, false, batches...))
+			r.want(batches...)
+		})
+	}
+}
+
+func TestRetryOfABatchInAShortSegmentIsRecognizedAfterTheRepair(t *testing.T) {
+	var all [][]byte
+	for i := range int32(7) {
+		b := inEpochZero(idempotentBatch(t, 7, i))
+		binary.BigEndian.PutUint64(b, uint64(i))
+		all = append(all, b)
+	}
+	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
+	noError(t, r.location.Load().dir.recoveryPoints.write())
+	r.rewrite(0, func(b []byte) []byte { return b[:3*len(all[0])] })
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	retry := func() (AppendInfo, error) {
+		return appendAsLeader(r.Log, idempotentBatch(t, 7, 3), AppendOptions{RequestVersion: 9, LeaderEpoch: repairTestEpoch + 1})
+	}
+	if info, err := retry(); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("before the repair: %+v, %v", info, err)
+	}
+	r.repairAll(source)
+	if info, err := retry(); err != nil || !info.Duplicate || info.FirstOffset != 3 {
+		t.Errorf("after the repair: %+v, %v", info, err)
+	}
+}
+
+func TestBackgroundCheckLeavesDamageToTheRepairThatIsUnderWay(t *testing.T) {
+	batches := plainBatches(t, 8)
+	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+	r.change(2, OffsetRange{2, 3}, func(File, int64) {}) // as after the repair's write
+	noError(t, r.Repair(OffsetRange{2, 3}, func(wanted OffsetRange) (Copy, error) {
+		if r.manager.recheckDamage(); len(r.Damage()) == 0 {
+			t.Error("readers are let in before the repair has corrected the transaction indexes")
+		}
+		return source.ReadCopy(wanted, 200)
+	}))
+}
