@@ -305,6 +305,9 @@ func (v *batchVerifier) verifyAfterRareGap(first batchHeader) error {
 // verifyEpoch rejects a batch that alone contradicts the log's leader epochs. If a neighbor does so too, the epochs are probably
 // incomplete, as they can be in a directory of Apache Kafka.
 func (v *batchVerifier) verifyEpoch(h batchHeader) error {
+	if h.epoch < -1 { // a start that has taken the epochs from the batches has none to compare this one with
+		return v.corrupt(h.pos, fmt.Errorf("%w: it is %d", errBatchEpoch, h.epoch))
+	}
 	if !v.isEpochDisputed(h) || v.wasEpochDisputed {
 		return nil
 	}
@@ -442,9 +445,11 @@ func (v *batchVerifier) resumesAt(pos int64, bad batchHeader) (h batchHeader, ok
 	h, err = v.headerAt(pos)
 	if err == nil && h.baseOffset >= v.next && h.lastOffset < v.endOffset {
 		ok = v.isFollowedWithoutGap(h) || (bad.size > 0 && bad.end() == pos && bad.lastOffset+1 == h.baseOffset) || v.isBetweenHoles(h)
-		if !ok && v.expectsGaps(h) {
+		// Zeros can end inside a header, and lower its base offset. So the damaged batch must have room before this one.
+		if !ok && v.expectsGaps(h) && h.baseOffset > v.next {
 			following, err := v.headerAt(h.end())
-			ok = h.end() == v.size || (err == nil && following.baseOffset > h.lastOffset)
+			mayEndEarly := v.isActive || v.endOffset <= v.log.denseOffset()
+			ok = (h.end() == v.size && mayEndEarly) || (err == nil && following.baseOffset > h.lastOffset)
 		}
 	}
 	if ok {

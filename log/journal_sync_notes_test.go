@@ -56,3 +56,25 @@ func TestDamagedBatchInAValidFrameKeepsNoLogOffline(t *testing.T) {
 	m = testManager(t, l.DataDir(), func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
 	wantHoles(t, m.Get(l.partition), 2, OffsetRange{0, 1})
 }
+
+func TestInterruptedStartForgetsNoSync(t *testing.T) {
+	options := func(o *ManagerOptions) { o.BootID, o.NodeID, o.NoBackground = "1", 1, true }
+	for change, died := 1, true; died; change++ {
+		fsys := newFaultyFS()
+		m, logs := openPartitions(t, fsys, 1, options)
+		for range 4 {
+			appendDurably(t, logs[0])
+		}
+		kill(m)
+		fsys.dieAfter(change)
+		if m, err := OpenManager(t.Context(), ManagerOptions{Dirs: []string{"/d"}, FS: fsys, BootID: "1", NodeID: 1, NoBackground: true}); err == nil {
+			kill(m)
+		}
+		died = fsys.revive()
+		fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[90] ^= 1; return b })
+		m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
+		if end := m.Get(logs[0].partition).LogEndOffset(); end != 4 {
+			t.Fatalf("the first start has ended at change %d, and the second has cut the log at %d", change, end)
+		}
+	}
+}

@@ -119,8 +119,8 @@ func (r *dirLoad) flushLogs(ctx context.Context) {
 	}
 }
 
-// voidPreviousRunState voids what the last process has recorded about the logs, which are all synced now. The notes and the journal go
-// first: those of a time before another program used the directory are valid again once the checkpoints are this program's.
+// voidPreviousRunState voids what the last process has recorded about the logs, which are all synced now. The notes go first: those of
+// a time before another program used the directory are valid again once the checkpoints are this program's. Such a journal is gone already.
 func (r *dirLoad) voidPreviousRunState() {
 	d := r.dir
 	if d.err() != nil {
@@ -131,6 +131,10 @@ func (r *dirLoad) voidPreviousRunState() {
 			_ = d.fail("note progress", &vfs.SyncError{Err: err})
 			return
 		}
+	}
+	if len(r.journal) > 0 {
+		// Until the recovery points are written, only the journal shows that the logs are synced. On a full disk its removal makes the room.
+		_ = d.recoveryPoints.write()
 	}
 	d.journal.removeOldFiles()
 	if len(r.names)+len(r.recoveryPoints)+len(r.logStarts)+len(r.highWatermarks) == 0 {

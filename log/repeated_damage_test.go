@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 )
 
 // These tests damage a log twice, or combine damage with another fault. Each segment has five of plainBatches.
@@ -178,4 +180,34 @@ func TestBackgroundCheckLeavesDamageToTheRepairThatIsUnderWay(t *testing.T) {
 		}
 		return source.ReadCopy(wanted, 200)
 	}))
+}
+
+func TestNegativeEpochIsDamageIfTheEpochsAreTakenFromTheBatches(t *testing.T) {
+	r := newRepairedReplica(t, false, plainBatches(t, 4)...)
+	r.rewrite(0, func(b []byte) []byte { b[12] ^= 0x80; return b })
+	noError(t, r.fsys.disk.Remove(r.Dir()+"/"+checkpoint.LeaderEpochsName))
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	if data, err := r.ReadLocal(0, 1, UpToLogEnd, true); !errors.Is(err, ErrDamaged) {
+		t.Errorf("%+v, %v", data, err)
+	}
+}
+
+func TestZerosThatEndInAHeaderMoveNoBatchOfACompactedLog(t *testing.T) {
+	batches := plainBatches(t, 8)
+	r := newRepairedReplica(t, true, batches...)
+	mustClose(t, r.manager)
+	r.rewrite(0, func(b []byte) []byte { clear(b[:4*len(batches[0])+8]); return b })
+	r.start(r.fsys.disk.AfterKill(), "boot-1")
+	if data, err := r.ReadLocal(0, 1, UpToLogEnd, true); !errors.Is(err, ErrDamaged) {
+		t.Errorf("%+v, %v", data, err)
+	}
+}
+
+func TestPowerCutDoesNotTurnKnownDamageIntoATornTail(t *testing.T) {
+	r := newRepairedReplica(t, false, plainBatches(t, 8)...) // synced, but no checkpoint says so
+	r.flip(2, 70)
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	if end, holes := r.LogEndOffset(), holesOf(r.Log); end != 8 || !slices.Equal(holes, []OffsetRange{{2, 3}}) {
+		t.Errorf("the log ends at %d, and has the holes %v", end, holes)
+	}
 }
