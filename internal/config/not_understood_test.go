@@ -72,6 +72,7 @@ func TestRestrictionThatReachesNoListenerIsAWeakness(t *testing.T) {
 	const own = "listener.name.clients.ssl.client.auth"
 	for settings, want := range map[string]string{
 		"SASL_SSL ssl.client.auth=required":                          "only with " + own,
+		"SASL_SSL ssl.client.auth=requested":                         "",
 		"SASL_SSL ssl.client.auth=none":                              "",
 		"SASL_SSL ssl.client.auth=required " + own + "=required":     "",
 		"SSL ssl.client.auth=required":                               "",

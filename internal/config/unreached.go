@@ -31,6 +31,9 @@ func (c *Config) reportUnreachedRestrictions(add func(local bool, key, format st
 		if harmless, restricts := listenerRestrictions[k.Name]; !restricts || value == "" || strings.EqualFold(value, harmless) {
 			continue
 		}
+		if k.Name == clientAuthKey && strings.EqualFold(value, "requested") { // it keeps nobody out, and the chart sets it for any TLS
+			continue
+		}
 		if reason := c.whyUnreached(k.Name, listener); reason != "" {
 			add(false, name, "%s has no effect: %s", name, reason)
 		}
