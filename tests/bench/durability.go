@@ -22,6 +22,10 @@ type durabilityBench struct {
 	*clusterBench
 	adminAddr string
 	profile   string // the file for a CPU profile of the next load; "" for none
+
+	fill       float64 // GB in oldTopic
+	oldTopic   string  // see fillOldTopic
+	oldRecords int64
 }
 
 // durabilityScenario is one load of -durability.
@@ -33,6 +37,8 @@ type durabilityScenario struct {
 
 func isBroker(kind peers.Kind) bool { return !isFloor(kind) }
 
+var lightApplication = application{partitions: 1, codec: "none", rate: lightRate, producers: 1, groups: 1, client: runFranzGo}
+
 var durabilityScenarios = []durabilityScenario{
 	{"durable-16k", "requests of 16 KB: 4 connections, 5 in flight", nil, highestRateOf(load16K)},
 	{"durable-1m", "requests of 1 MB: 2 connections, 3 in flight", nil, highestRateOf(load1M)},
@@ -42,8 +48,7 @@ var durabilityScenarios = []durabilityScenario{
 		highestRateOf(replay.Load{Partitions: 1, Connections: 1, InFlight: 1, Records: 1, RecordSize: 100})},
 	{"durable-orders", "the application orders, and the bytes that the device gets", isBroker, costOf(findApplication("orders"))},
 	{"durable-wide", "the application wide", isBroker, costOf(findApplication("wide"))},
-	{"durable-light", "a light application, from producer to consumer", isBroker,
-		costOf(application{partitions: 1, codec: "none", rate: lightRate, producers: 1, groups: 1, client: runFranzGo})},
+	{"durable-light", "a light application, from producer to consumer", isBroker, costOf(lightApplication)},
 	{"durable-disk", "synced writes of the floor without a network", isFloor,
 		func(_ context.Context, b *durabilityBench, name string) error {
 			_, err := b.measureDisk(name)
@@ -66,14 +71,18 @@ func findApplication(name string) application {
 // runDurability starts all servers, and gives each load to one after the other. The speed of a virtual disk changes from
 // minute to minute, so the figures of a ratio are taken seconds apart. The JVM of Apache Kafka stays warm between them.
 func runDurability(cache *peers.Cache, o options, t *table) {
-	wanted := slices.DeleteFunc(slices.Clone(durabilityScenarios), func(s durabilityScenario) bool { return !o.wants(s.name) })
+	wanted := slices.Clone(durabilityScenarios)
+	if o.only != "" {
+		wanted = append(wanted, verificationScenarios...)
+	}
+	wanted = slices.DeleteFunc(wanted, func(s durabilityScenario) bool { return !o.wants(s.name) })
 	if len(wanted) == 0 {
 		return
 	}
 	ctx := context.Background()
 	servers := map[peers.Kind]*durabilityBench{}
 	for _, kind := range o.kindsInRound(0) {
-		b := &durabilityBench{clusterBench: o.newCluster(cache, kind, 0, &table{})}
+		b := &durabilityBench{clusterBench: o.newCluster(cache, kind, 0, &table{}), fill: o.fill}
 		defer os.RemoveAll(b.dir)
 		defer b.close()
 		fmt.Fprintf(os.Stderr, "warm-up: %s\n", kind)

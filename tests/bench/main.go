@@ -401,7 +401,7 @@ func listScenarios() {
 	for _, s := range append(applicationScenarios(1), applicationScenarios(clusterSize)...) {
 		fmt.Printf("%-16s %s (-applications)\n", s.name, s.about)
 	}
-	for _, s := range durabilityScenarios {
+	for _, s := range slices.Concat(durabilityScenarios, verificationScenarios) {
 		fmt.Printf("%-16s %s (-durability)\n", s.name, s.about)
 	}
 	for _, s := range busyScenarios {

@@ -22,6 +22,21 @@ func TestFlippedBitOnTheLeaderReachesNoConsumer(t *testing.T) {
 	flipBitsOnTheLeader(t, cluster.Options{}, "librdkafka")
 }
 
+func TestEmptiedReplicaCatchesUpBehindAFlippedBitOnTheLeader(t *testing.T) {
+	const topic = "payments"
+	c := startWithFlippedBits(t, cluster.Options{}, topic)
+	follower := c.Nodes()[1]
+	must(t, follower.Stop(cluster.WaitTimeout))
+	must(t, os.RemoveAll(follower.Partitions(topic + "-0")[0]))
+	must(t, follower.Start())
+	must(t, c.WaitForReplicas())
+	must(t, c.StopNodes(c.Nodes()...))
+	must(t, c.CompareReplicas(map[string]int{topic: 1}))
+	if _, segment := firstSegment(t, follower, topic); !bytes.Contains(segment, payment(flippedPayment)) {
+		t.Error("the emptied replica lacks the payment")
+	}
+}
+
 const (
 	paymentCount   = 2000
 	flippedPayment = 700
