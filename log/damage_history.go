@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// maxEndedDamage limits [DamageHistory.Ended].
-const maxEndedDamage = 100
+// MaxEndedDamage limits [DamageHistory.Ended].
+const MaxEndedDamage = 100
 
 // DamageHistory is what has happened to the damage of all logs since the start of the process. A repair can take less than a second,
 // so a caller that polls [Manager.Damage] would miss most damage, and the operator would not learn that a disk is failing.
@@ -49,7 +49,7 @@ func (r *damageRecorder) record(before, after damageList, now time.Time) {
 		isGivenUp := overlaps(after.justGivenUp) || slices.ContainsFunc(after.Accepted, overlaps)
 		h.Ended = append(h.Ended, EndedDamage{Damage: d, Ended: now, IsGivenUp: isGivenUp})
 	}
-	h.Ended = slices.Delete(h.Ended, 0, max(0, len(h.Ended)-maxEndedDamage))
+	h.Ended = slices.Delete(h.Ended, 0, max(0, len(h.Ended)-MaxEndedDamage))
 }
 
 func subtractDamage(damage, removed []Damage) []Damage {

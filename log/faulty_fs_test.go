@@ -32,6 +32,7 @@ type faultyFS struct {
 	openErr error  // the error of the opens from openAt up to openEnd
 	openAt  int
 	openEnd int
+	onRead  func() // is called before each read, if not nil
 }
 
 var errNoPower = errors.New("no power")
@@ -55,6 +56,9 @@ func (f *faultyFS) before(op crashfs.Op) error {
 		if f.openErr != nil && f.opens >= f.openAt && f.opens < f.openEnd && strings.HasPrefix(op.Path, f.failIn) {
 			return f.openErr
 		}
+	}
+	if op.Kind == crashfs.Read && f.onRead != nil {
+		f.onRead()
 	}
 	if !op.Changes {
 		return nil

@@ -60,7 +60,21 @@ func (l *Log) SyncForCompaction(offset int64) error {
 	return l.syncForRewrite(offset)
 }
 
-// syncForRewrite is [Log.SyncForCompaction] for a repair, which rewrites segments that are known to be damaged.
+// syncForRepair is [Log.SyncForCompaction] for a repair, which rewrites segments that are known to be damaged. If a disk has damaged
+// thousands of logs, most of their recovery points are high enough, and the checkpoint of all logs is not written for each.
+func (l *Log) syncForRepair(offset int64) error {
+	l.mu.Lock() // a flush raises the recovery point before it marks the checkpoint as stale
+	isFlushed := l.recoveryPoint.Load() >= offset
+	l.mu.Unlock()
+	if !isFlushed {
+		return l.syncForRewrite(offset)
+	}
+	if err := l.removeCleanedFiles(); err != nil {
+		return err
+	}
+	return l.location.Load().dir.recoveryPoints.writeIfStaleOrFail()
+}
+
 func (l *Log) syncForRewrite(offset int64) error {
 	if err := l.flushTo(offset); err != nil {
 		return l.fail("flush", err)

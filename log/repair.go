@@ -90,11 +90,10 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 			return from, err
 		}
 	}
-	// A start reads the end of a log to rebuild the producer state, and had to do so without the damaged batches. If there are no bad
-	// bytes, an earlier attempt may have installed other batches and then failed.
+	// A start reads the end of a log to rebuild the producer state, and had to do so without the damaged batches.
 	unreplayed := l.unreplayed.Load()
 	wasPassed := unreplayed != nil && unreplayed.From < r.to && r.from < unreplayed.To
-	mayMislead := !isOriginal || !cuts[0].hasBadBytes || wasPassed || slices.ContainsFunc(l.Damage(), func(d Damage) bool {
+	mayMislead := !isOriginal || wasPassed || slices.ContainsFunc(l.Damage(), func(d Damage) bool {
 		return d.From < r.to && d.To > r.from && (d.MayLackAborts || !d.Found.After(l.manager.runningSince))
 	})
 	if isOriginal && r.isInTimeIndex(cuts[0].segment) {
@@ -105,6 +104,8 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	// If the segment had the copy already, an earlier attempt may have installed it in the place of other batches, and then failed.
+	mayMislead = mayMislead || (!cuts[0].hasBadBytes && !r.hasChangedBytes)
 	l.manager.opts.Logger.Info("repaired damaged records with the copy of another replica", "partition", l.partition,
 		"firstOffset", r.from, "lastOffset", r.to-1, "bytes", r.size)
 	return r.from, r.release(mayMislead)

@@ -34,6 +34,8 @@ type replacement struct {
 	openTxns     map[int64]bool // the producers whose last batch is transactional, and no marker
 	markers      map[int64]bool // offsets
 	hasMarkerOf  map[int64]bool // by producer id
+
+	hasChangedBytes bool // it was written in place, over other bytes
 }
 
 func (l *Log) newReplacement(wanted OffsetRange, read CopyReader) (*replacement, error) {

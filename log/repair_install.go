@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"math"
@@ -45,6 +46,10 @@ func (r *replacement) overwrite(c cut) error {
 		piece := buf[:min(r.size-pos, repairPieceSize)]
 		if n, err := r.file.ReadAt(piece, pos); n < len(piece) {
 			return cmp.Or(err, errShortRegion)
+		}
+		if !r.hasChangedBytes {
+			old := make([]byte, len(piece))
+			r.hasChangedBytes = readOrZeros(o.file.f, old, c.start+pos) != nil || !bytes.Equal(old, piece)
 		}
 		err := r.whileUnchanged(func() error {
 			_, err := o.file.f.WriteAt(piece, c.start+pos)
@@ -124,7 +129,7 @@ func (r *replacement) rewriteSegments() error {
 		return err
 	}
 	// Below the recovery point, a start takes no gap for a loss, and restores nothing from the journal.
-	if err := l.syncForRewrite(cuts[len(cuts)-1].limit); err != nil {
+	if err := l.syncForRepair(cuts[len(cuts)-1].limit); err != nil {
 		return err
 	}
 	w := &segmentRewrite{replacement: r, copied: r.batches()}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 )
@@ -209,5 +210,23 @@ func TestPowerCutDoesNotTurnKnownDamageIntoATornTail(t *testing.T) {
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
 	if end, holes := r.LogEndOffset(), holesOf(r.Log); end != 8 || !slices.Equal(holes, []OffsetRange{{2, 3}}) {
 		t.Errorf("the log ends at %d, and has the holes %v", end, holes)
+	}
+}
+
+func TestReadersDoNotWaitForTheReplayAfterAFlippedEpoch(t *testing.T) {
+	var all [][]byte
+	for i := range int32(3) {
+		b := inEpochZero(idempotentBatch(t, 7, i))
+		binary.BigEndian.PutUint64(b, uint64(i))
+		all = append(all, b)
+	}
+	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
+	r.manager.runningSince = time.Time{}
+	r.flip(1, 15)
+	isServedDuringReplay := false
+	r.fsys.onRead = func() { isServedDuringReplay = isServedDuringReplay || len(r.Damage()) == 0 }
+	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
+	if !isServedDuringReplay {
+		t.Error("the offsets have counted as damaged until the last read of the repair")
 	}
 }

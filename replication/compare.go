@@ -3,6 +3,7 @@ package replication
 import (
 	"bytes"
 	"context"
+	"errors"
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -86,6 +87,9 @@ func (f *fetcher) comparisonReachedLeaderEnd(ctx context.Context, p *followedPar
 // skipMatchingBatches compares batches with the log's own batches, starting at offset from. It returns the first batch that
 // differs together with all later ones, and the offset that follows the matching batches. An incomplete batch at the end
 // is ignored.
+//
+// A batch that is damaged here counts as matching. The high watermark then passes it, and so the repair can replace it with the leader's.
+// Otherwise the comparison and the repair would wait for each other.
 func skipMatchingBatches(l *log.Log, from int64, batches []byte) (rest []byte, next int64, err error) {
 	var own []byte
 	for len(batches) > 0 {
@@ -93,8 +97,22 @@ func skipMatchingBatches(l *log.Log, from int64, batches []byte) (rest []byte, n
 		if err != nil || size > len(batches) {
 			return nil, from, nil
 		}
+		if magic >= 2 {
+			h, err := protocol.ParseRecordBatch(batches)
+			if err != nil {
+				return batches, from, err
+			}
+			last = h.LastOffset()
+		}
 		if len(own) == 0 { // on the first iteration, and at each segment boundary of this log
 			read, err := l.ReadLocal(from, len(batches), log.UpToLogEnd, true)
+			if damage, isDamaged := errors.AsType[*log.DamageError](err); isDamaged {
+				if last >= damage.To {
+					return batches, from, nil // no batch of this log has ended there
+				}
+				batches, from = batches[size:], last+1
+				continue
+			}
 			if err != nil {
 				return batches, from, err
 			}
@@ -106,13 +124,6 @@ func skipMatchingBatches(l *log.Log, from int64, batches []byte) (rest []byte, n
 		}
 		if size > len(own) || !bytes.Equal(batches[:size], own[:size]) {
 			return batches, from, nil
-		}
-		if magic >= 2 {
-			h, err := protocol.ParseRecordBatch(batches)
-			if err != nil {
-				return batches, from, err
-			}
-			last = h.LastOffset()
 		}
 		batches, own, from = batches[size:], own[size:], last+1
 	}

@@ -116,8 +116,13 @@ func (q *repairQueue) take() *repairTask {
 		q.workers--
 		return nil
 	}
-	t := q.ready[0]
-	q.ready, t.isChanged = q.ready[1:], false
+	// If a disk has damaged thousands of logs, consumers wait only at those that this broker leads.
+	i := max(0, slices.IndexFunc(q.ready, func(t *repairTask) bool {
+		role := t.partition.Role()
+		return role != nil && role.Leader == t.partition.brokerID
+	}))
+	t := q.ready[i]
+	q.ready, t.isChanged = slices.Delete(q.ready, i, i+1), false
 	return t
 }
 

@@ -57,7 +57,11 @@ func describe(repairs []replication.Repair, ended []log.EndedDamage, now time.Ti
 			past = append(past, f)
 		}
 	}
-	return slices.Concat(byTopic(lost, lossIncident), byTopic(damaged, damageIncident), byTopic(past, pastIncident))
+	notices := byTopic(past, pastIncident)
+	if len(past) == log.MaxEndedDamage {
+		notices[len(notices)-1].Detail += fmt.Sprintf("; these are only the last %d ranges, and the broker's log has all", len(past))
+	}
+	return slices.Concat(byTopic(lost, lossIncident), byTopic(damaged, damageIncident), notices)
 }
 
 func describeState(r replication.Repair) string {

@@ -2,6 +2,7 @@ package damage
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,5 +42,15 @@ func TestNoticeOfARepairEnds(t *testing.T) {
 	}
 	if all := describe(nil, ended, ended[0].Ended.Add(noticeTime)); len(all) != 0 {
 		t.Errorf("after its end: %+v", all)
+	}
+}
+
+func TestNoticeSaysThatOlderRepairsAreLeftOut(t *testing.T) {
+	ended := slices.Repeat([]log.EndedDamage{{Damage: log.Damage{To: 1}, Ended: time.Unix(1e9, 0)}}, log.MaxEndedDamage)
+	for _, count := range []int{len(ended) - 1, len(ended)} {
+		detail := describe(nil, ended[:count], ended[0].Ended)[0].Detail
+		if strings.Contains(detail, "only the last") != (count == len(ended)) {
+			t.Errorf("%d ranges: %s", count, detail)
+		}
 	}
 }
