@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/config/protection"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -62,6 +63,25 @@ func (d *Decisions) checkProtectionOfImport(fsys env.FS, c *config.Config) error
 	image, _ := draft.Finish(m.NextOffset)
 	_, err = protection.CheckInCluster(image, d.NodeID, c, d.jaas, !hasPartitions(fsys, c.Broker().LogDirs))
 	return err
+}
+
+// checkPortsOfImport returns an error if a start that is about to import metadata cannot bind a listener for clients. The broker binds
+// them only after the import, which a port in use would leave behind. read returns Apache Kafka's log.
+func (n *Node) checkPortsOfImport(ctx context.Context, b *config.Broker, read func() (*kraftimport.Metadata, error)) error {
+	if m, _ := read(); m == nil || b.Metadata.NoBroker { // the import reports the error, if it needs this node's log
+		return nil
+	}
+	for _, l := range b.Listeners {
+		if l.Controller {
+			continue // it is bound before the import
+		}
+		socket, err := env.Listen(ctx, n.opts.Env.Network, new(net.ListenConfig), net.JoinHostPort(l.Host, strconv.Itoa(l.Port)))
+		if err != nil {
+			return fmt.Errorf("listener %s: %w", l.Name, err)
+		}
+		_ = socket.Close() // it has accepted nothing
+	}
+	return nil
 }
 
 // importKRaft returns the records that a new cluster takes over from Apache Kafka. If this node is the only controller now,
@@ -172,21 +192,44 @@ func keepsIdleConnectionOpen(ctx context.Context, address string) bool {
 // movedStateVersion is a format version of the file quorum-state that no Apache Kafka supports.
 const movedStateVersion = "1000"
 
-// checkNoNewerApacheElection returns an error if Apache Kafka's controllers have held an election since the store took over their log.
-// That is possible if this node was killed before lockOutApache, and the move or the import was undone. The store then lacks all later
-// changes. read returns the log in dir.
-func checkNoNewerApacheElection(fsys env.FS, dir string, origin raftstore.Position, read func() (*kraftimport.Metadata, error)) error {
+// checkApacheHasNotRunAgain returns an error if Apache Kafka has run in dir since the store took over its log. That is possible if the
+// start that took it over ended before lockOutApache, or was one of an earlier version. The store then lacks all later changes.
+// self is the id of this node, and read returns the log in dir.
+func checkApacheHasNotRunAgain(fsys env.FS, dir string, store *raftstore.Store, self int32, read func() (*kraftimport.Metadata, error)) error {
 	if state, err := readQuorumState(fsys, dir); err != nil || string(state["data_version"]) == movedStateVersion {
 		return nil // lockOutApache reports the error
 	}
 	m, err := read()
-	if err != nil || m == nil || m.Epoch <= origin.Epoch {
+	if err != nil || m == nil {
 		return nil // a log that cannot be read is no reason to give up the store
 	}
-	return fmt.Errorf("a controller of Apache Kafka has run in %s since the metadata was taken over: "+
-		"its log has reached epoch %d, and the store began at epoch %d. "+
-		"To take the metadata over again, remove %s on all controllers. To keep the store as it is, move %s away",
-		dir, m.Epoch, origin.Epoch, raftstore.DirName, kraftimport.DirName)
+	evidence := evidenceOfLaterRun(m, store.Origin(), store.Image().Broker(self))
+	if evidence == "" {
+		return nil
+	}
+	return fmt.Errorf("a controller of Apache Kafka has run in %s since the metadata was taken over: %s. "+
+		"To take the metadata over again, remove %s on all controllers, and the line barnabas.metadata.dir from their files %s. "+
+		"To keep the store as it is, move %s away", dir, evidence, raftstore.DirName, log.MetaPropertiesName, kraftimport.DirName)
+}
+
+// evidenceOfLaterRun says what shows that Apache Kafka's log has gone on since a store took it over, or returns "". origin and registered
+// are the store's origin and its registration of this node; each may be nil.
+//
+// Each run of Apache Kafka begins with an election, so its log passes the origin. An earlier version has stored no origin on a single
+// node. But it has imported the node's broker epoch, which only grows in the store, and which each run of Apache Kafka raises in the log.
+func evidenceOfLaterRun(m *kraftimport.Metadata, origin *raftstore.Position, registered *metadata.Broker) string {
+	switch {
+	case origin != nil && m.Epoch > origin.Epoch:
+		return fmt.Sprintf("its log has reached epoch %d, and the store began at epoch %d", m.Epoch, origin.Epoch)
+	case origin != nil || registered == nil:
+		return ""
+	}
+	for _, r := range m.Records {
+		if b, ok := r.(*metadata.BrokerRecord); ok && b.ID == registered.ID && b.Epoch > registered.Epoch {
+			return fmt.Sprintf("broker %d has epoch %d in its log, and only %d in the store", b.ID, b.Epoch, registered.Epoch)
+		}
+	}
+	return ""
 }
 
 func quorumStatePath(dir string) string {
@@ -207,7 +250,13 @@ func readQuorumState(fsys env.FS, dir string) (state map[string]json.RawMessage,
 
 // lockOutApache makes Apache Kafka reject a controller's directory after its metadata has moved. Controllers of Apache Kafka
 // that were started again would be a second quorum, with the old metadata. Only the format version of quorum-state changes.
-func lockOutApache(fsys env.FS, dir string) error {
+func (n *Node) lockOutApache(dir string) {
+	if err := markQuorumStateMoved(n.opts.Env.FS, dir); err != nil {
+		n.logger.Warn("cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
+	}
+}
+
+func markQuorumStateMoved(fsys env.FS, dir string) error {
 	state, err := readQuorumState(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // Apache Kafka has not run here

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/timeslice"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
@@ -306,6 +307,9 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	}
 	if n.initial, err = n.newInitialEntries(decided.declared); err != nil {
 		return err
+	}
+	if decided.Store == metadata.StoreEmbedded && !b.Metadata.NoController {
+		n.lockOutApache(decided.metadataDir) // Start registers the broker, and changes its logs
 	}
 	if err := n.broker.Start(ctx); err != nil {
 		return err

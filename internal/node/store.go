@@ -89,6 +89,11 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 		}
 		return records, err
 	})
+	if !b.Metadata.NoController && !raftstore.Exists(fsys, dir) {
+		if err := n.checkPortsOfImport(ctx, b, apache); err != nil {
+			return err
+		}
+	}
 	if n.cluster, err = n.openControllerListener(ctx, c, authorizer); err != nil {
 		return err
 	}
@@ -139,12 +144,15 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 			return err
 		}
 	}
-	if !b.Metadata.NoController && opened.Origin() != nil {
-		if err := checkNoNewerApacheElection(fsys, filepath.Dir(dir), *opened.Origin(), apache); err != nil {
+	if !b.Metadata.NoController && copied == nil {
+		if err := checkApacheHasNotRunAgain(fsys, filepath.Dir(dir), opened, n.NodeID(), apache); err != nil {
 			return err
 		}
-		if err := lockOutApache(fsys, filepath.Dir(dir)); err != nil {
-			logger.Warn("cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
+		// Other nodes may use the store from now on. A single node waits until startBroker has opened its listeners, so that the
+		// operator can go back to Apache Kafka if that fails.
+		isOther := func(other *metadata.Broker) bool { return other.ID != n.NodeID() }
+		if !isAlone || b.Metadata.NoBroker || slices.ContainsFunc(opened.Image().Brokers(), isOther) {
+			n.lockOutApache(filepath.Dir(dir))
 		}
 	}
 	if copied != nil { // the snapshot is in the store now, and must not seed another cluster
