@@ -178,8 +178,8 @@ func (n *Node) topicEntry(t metadata.NewTopic, at apply.Position) *initialEntry 
 			return true, !differs && (t.Partitions < 0 || int(t.Partitions) == len(present.Partitions))
 		},
 		create: func(ctx context.Context) error {
-			asked := t
-			asked.Configs = slices.Clone(t.Configs) // the store keeps its command
+			asked := n.store.Image().WithEncryptionOfNamesake(t)
+			asked.Configs = slices.Clone(asked.Configs) // the store keeps its command
 			results, err := n.store.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{asked}, OnDemand: true})
 			if err != nil {
 				return err

@@ -71,13 +71,46 @@ func TestOffsetsOutlastSevenDaysUnlessTheSettingIsWritten(t *testing.T) {
 	}
 }
 
-func TestEncryptedTopicDoesNotReturnInClear(t *testing.T) {
+// newClusterKeySetting creates a key file, and returns the setting that names it.
+func newClusterKeySetting(t *testing.T) string {
 	key := filepath.Join(t.TempDir(), "cluster.key")
 	if cli.Run([]string{"key", "create", key}, cli.Streams{Stdout: t.Output(), Stderr: t.Output(), Getenv: func(string) string { return "" }}) != 0 {
 		t.Fatal("no key")
 	}
+	return "barnabas.encryption.key.file=" + key
+}
+
+func TestInitialTopicIsEncryptedLikeItsNamesake(t *testing.T) {
+	settings := []string{"listeners=PLAINTEXT://127.0.0.1:0", "barnabas.admin.listener=", newClusterKeySetting(t), "log.dirs=" + t.TempDir()}
+	n, a := openWithOurDefaults(t, nil, settings...)
+	if _, err := a.CreateTopic(t.Context(), 1, 1, map[string]*string{metadata.EncryptionKey: new("true")}, "cards"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.DeleteTopic(t.Context(), "cards"); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.Load(config.Options{Overrides: settings, MapEnvironment: true, Environ: []string{"KAFKA_CREATE_TOPICS=cards:1:1,news:1:1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	again, err := node.Open(t.Context(), node.Options{Config: c, NoSync: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer again.Close(context.Background())
+	for name, want := range map[string]bool{"cards": true, "news": false} {
+		if got := again.Broker().Image().Topic(name).IsEncrypted(); got != want {
+			t.Errorf("%s is encrypted: %v", name, got)
+		}
+	}
+}
+
+func TestEncryptedTopicDoesNotReturnInClear(t *testing.T) {
 	// Without a window, a deletion purges the topic at once.
-	n, a := openWithOurDefaults(t, nil, "barnabas.encryption.key.file="+key, metadata.UndeleteWindowKey+"=0")
+	n, a := openWithOurDefaults(t, nil, newClusterKeySetting(t), metadata.UndeleteWindowKey+"=0")
 	for _, setting := range []string{"true", "false"} {
 		if _, err := a.CreateTopic(t.Context(), 1, 1, map[string]*string{metadata.EncryptionKey: &setting}, "cards"); err != nil {
 			t.Fatal(err)
