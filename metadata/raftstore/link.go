@@ -98,7 +98,7 @@ type nodeConnections struct {
 	// rejects a hello.
 	greeting    func() helloResponse
 	check       func(hello) error
-	learn       func(helloResponse) bool   // reports whether a rejected hello is worth another try
+	learn       func(helloResponse)        // called for a response that rejects a hello; it may change the greeting
 	met         func(name, history string) // called for each response to a hello
 	address     string                     // for hello.Address
 	called      func(from string)          // called for each Raft connection that another node opens
@@ -282,8 +282,15 @@ func (l *nodeConnections) dial(ctx context.Context, kind uint8, to raft.ServerAd
 	name, hostPort := splitAddress(to)
 	addresses := l.addresses(name, hostPort)
 	for i, address := range addresses {
-		if conn, w, err = l.dialWithDeadlineShare(ctx, len(addresses)-i, kind, name, address); err != nil && w.Err != nil && l.learn(w) {
-			conn, w, err = l.dialWithDeadlineShare(ctx, len(addresses)-i, kind, name, address)
+		sentID := l.greeting().ClusterID
+		conn, w, err = l.dialWithDeadlineShare(ctx, len(addresses)-i, kind, name, address)
+		if err != nil && w.Err != nil {
+			// The rejection is out of date if this node has another cluster id by now, from this response or from that to a parallel
+			// dial. Without another try, a node that rejoins a recovered cluster would give up.
+			l.learn(w)
+			if l.greeting().ClusterID != sentID {
+				conn, w, err = l.dialWithDeadlineShare(ctx, len(addresses)-i, kind, name, address)
+			}
 		}
 		if err == nil {
 			l.noteAddress(name, w.Name, address)

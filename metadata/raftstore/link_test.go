@@ -3,9 +3,12 @@ package raftstore
 import (
 	"bufio"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 func TestIdleConnectionIsCheckedWithoutWait(t *testing.T) {
@@ -34,4 +37,32 @@ func TestIdleConnectionIsCheckedWithoutWait(t *testing.T) {
 			t.Errorf("waited for %v", waited)
 		}
 	})
+}
+
+func TestHelloIsRepeatedIfAParallelDialHasAdoptedTheRecoveryID(t *testing.T) {
+	const recovered = "cluster" + recoveryMark + "recovery"
+	network := &memoryNetwork{}
+	var ownID atomic.Value
+	ownID.Store("cluster")
+	socket := network.node("controller:1")
+	controller, broker := newLinks(socket), newLinks(network.node("broker:1"))
+	defer socket.Close()
+	defer controller.close()
+	defer broker.close()
+	controller.greeting = func() helloResponse { return helloResponse{ClusterID: recovered} }
+	controller.check = func(h hello) error {
+		if h.ClusterID == recovered {
+			return nil
+		}
+		ownID.Store(recovered) // the parallel dial gets its response first
+		return protocol.ErrInconsistentClusterID
+	}
+	controller.start()
+	broker.greeting = func() helloResponse { return helloResponse{ClusterID: ownID.Load().(string)} }
+	broker.learn = func(helloResponse) {} // nothing is left to adopt
+	conn, _, err := broker.dial(t.Context(), callLink, "controller:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
 }

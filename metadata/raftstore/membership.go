@@ -92,15 +92,12 @@ func stripRecoverySuffix(id string) string {
 	return id
 }
 
-// adoptRecoveryID lets a node without metadata adopt the recovery id from another node's response. It reports whether this changes the
-// hello that the node sends, in which case a retry may succeed.
-func (s *Store) adoptRecoveryID(other helloResponse) bool {
+// adoptRecoveryID lets a node without metadata adopt the recovery id from another node's response.
+func (s *Store) adoptRecoveryID(other helloResponse) {
 	us := s.selfDescription()
-	if !s.log.IsEmpty() || us.ClusterID == other.ClusterID || stripRecoverySuffix(us.ClusterID) != stripRecoverySuffix(other.ClusterID) {
-		return false
+	if s.log.IsEmpty() && us.ClusterID != other.ClusterID && stripRecoverySuffix(us.ClusterID) == stripRecoverySuffix(other.ClusterID) {
+		s.peerClusterID.Store(&other.ClusterID)
 	}
-	s.peerClusterID.Store(&other.ClusterID)
-	return true
 }
 
 // joinRequest asks the leader to add the sender to the cluster, or to record its new address.
