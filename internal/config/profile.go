@@ -124,10 +124,14 @@ func (c *Config) reportControllerWeaknesses(add func(local bool, key, format str
 			c.reportListenerWeaknesses(l, func(key, format string, args ...any) { add(local, key, format, args...) })
 		}
 	}
-	switch l.Protocol {
-	case Plaintext:
+	switch {
+	case l.Protocol == Plaintext && i >= 0 && len(m.Controllers) <= 1 && c.ClientsMustLogIn():
+		// Only the metadata shows whether brokers have joined this node, so the text covers both cases.
+		add(local, key, "without it every program on this machine can read and change all metadata through the controller listener %s; "+
+			"other machines are rejected unless the cluster has further nodes", l.Name)
+	case l.Protocol == Plaintext:
 		add(local, key, "without it every program that reaches the controller listener %s can read and change all metadata", l.Name)
-	case SaslPlaintext:
+	case l.Protocol == SaslPlaintext:
 		add(local, key, "without it the controller listener %s does not encrypt: "+
 			"all metadata can be read and changed in transit, and with PLAIN so can the nodes' passwords", l.Name)
 	}
