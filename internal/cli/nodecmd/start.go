@@ -26,8 +26,9 @@ func startCommand(s cli.Streams, version string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "start [server.properties]", Short: "start a broker; this is also what barnabas without a command does",
 		Long: `
-Without a file the broker listens on port 9092 and stores its data in /var/lib/barnabas (root)
-or ~/.local/share/barnabas. A server.properties of Apache Kafka works as it is. docs/reference/config.md lists all keys.
+Without a file the broker listens on port 9092, where only this machine can connect; set listeners to let others in.
+It stores its data in /var/lib/barnabas (root) or ~/.local/share/barnabas.
+A server.properties of Apache Kafka works as it is. docs/reference/config.md lists all keys.
 Data directories of Apache Kafka in KRaft mode are converted only with --import; the exit code is 78 without it.`,
 		Args:        cli.ArgCount(0, 1),
 		Annotations: map[string]string{cli.UsageExitCode: "1"}, // as kafka-server-start.sh
