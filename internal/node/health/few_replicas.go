@@ -43,11 +43,15 @@ func (w *Watch) findFewReplicas(image *metadata.Image) (found []incident.Inciden
 	}
 	if len(single) > 0 {
 		first := slices.Min(single)
+		advice := suggest.Command("barnabas cluster reassign %s --replicas %d --execute", first, min(brokers, 3)).String() + " adds replicas"
+		if brokers >= 3 { // with two replicas, the setting would stop writes at each restart
+			advice += fmt.Sprintf(", and then %s makes acks=all wait for two of them",
+				suggest.Command("barnabas config set topic %s min.insync.replicas=2", first))
+		}
 		found = append(found, incident.Incident{Kind: incident.KindFewReplicas, Key: "one", Names: []acl.Resource{acl.Topic(first)},
 			Headline: incident.Count(len(single), "topic has", "topics have") + " one replica, so a dead disk would lose records",
 			Detail:   "the first is " + first,
-			Advice: fmt.Sprintf("%s adds replicas; if one is enough for your topics, set default.replication.factor=1",
-				suggest.Command("barnabas cluster reassign %s --replicas %d --execute", first, min(brokers, 3)))})
+			Advice:   advice + "; if one is enough for your topics, set default.replication.factor=1"})
 	}
 	if len(withoutSpare) > 0 {
 		first := slices.Min(withoutSpare)
