@@ -61,16 +61,31 @@ func (c *Config) RetentionValue(s RetentionSetting, overrides map[string]string)
 	return value
 }
 
-// isRetentionSet reports whether the setting is written under any of its names.
-func (c *Config) isRetentionSet(s RetentionSetting) bool {
-	if s.TopicKey == "" {
-		return c.IsSet(s.BrokerKey)
+// StandIn returns a value that keeps all that the given one keeps, but differs from it if it can. A broker stores it in place of a value
+// that a recovery has lost. If it stored the value itself, an operator who confirms that value would change nothing, and no broker
+// would notice. The stand-in for a policy is none at all: an outdated "compact" would remove records that "delete" keeps, and vice versa.
+func (s RetentionSetting) StandIn(value string) string {
+	if s.TopicKey == "cleanup.policy" {
+		return ""
 	}
-	return slices.ContainsFunc(topicSynonyms(s.TopicKey), func(other synonym) bool { return c.IsSet(other.name) })
+	n, _ := strconv.ParseInt(javaTrim(value), 10, 64)
+	if n < 0 || n == math.MaxInt64 {
+		return strconv.FormatInt(math.MaxInt64, 10)
+	}
+	return strconv.FormatInt(n+1, 10)
 }
 
-// RetentionToRemember returns the values that the next start needs for [Config.WithHeldRetention], by broker key. These are the
-// values of the file and the held ones, if they keep more than the defaults.
+// writtenNames returns the names under which the setting is written. The first one overrides the others.
+func (c *Config) writtenNames(s RetentionSetting) []string {
+	names := []string{s.BrokerKey}
+	if s.TopicKey != "" {
+		names = synonymNames(topicSynonyms(s.TopicKey))
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return !c.IsSet(name) })
+}
+
+// RetentionToRemember returns the values that the next start needs for [Config.WithHeldRetention]. These are the values of the file and
+// the held ones, by broker key, if their loss could shorten the retention. The synonyms that they override are there under their own names.
 func (c *Config) RetentionToRemember() map[string]string {
 	file := *c
 	file.perBroker, file.clusterDefault = nil, nil
@@ -78,22 +93,44 @@ func (c *Config) RetentionToRemember() map[string]string {
 	defaults.static, defaults.held = nil, nil
 	values := map[string]string{}
 	for _, s := range RetentionSettings {
-		isReleased := c.isRetentionSet(s) && !file.isRetentionSet(s)
-		if value := file.RetentionValue(s, nil); !isReleased && s.KeepsMore(value, defaults.RetentionValue(s, nil)) {
+		_, isHeld := c.held[s.BrokerKey]
+		if isHeld && c.IsSet(s.BrokerKey) {
+			continue // a dynamic value has ended the hold
+		}
+		overridden := file.writtenNames(s)
+		if !isHeld && len(overridden) > 0 {
+			overridden = overridden[1:]
+		}
+		for _, name := range overridden {
+			values[name], _ = file.Value(name)
+		}
+		if value := file.RetentionValue(s, nil); len(overridden) > 0 || s.KeepsMore(value, defaults.RetentionValue(s, nil)) {
 			values[s.BrokerKey] = value
 		}
 	}
 	return values
 }
 
+// hasNewValue reports whether the operator has written the value that counts for a setting. That is not so for a synonym which the last
+// run had too, and overrode: it counts only because another line is missing.
+func (c *Config) hasNewValue(s RetentionSetting, lastRun map[string]string) bool {
+	names := c.writtenNames(s)
+	if len(names) == 0 {
+		return false
+	}
+	value, _ := c.Value(names[0])
+	return names[0] == s.BrokerKey || value != lastRun[names[0]]
+}
+
 // WithHeldRetention returns a configuration in which values of the last run replace the defaults of the settings that are missing now.
 // Otherwise a start without its file, or without one variable, would delete all records that are older than the default allows.
-// Because a held value is only a default, any value that the operator writes ends its effect.
+// Because a held value is only a default, any value that the operator writes for its key ends its effect.
 func (c *Config) WithHeldRetention(lastRun map[string]string) *Config {
 	held := map[string]string{}
 	for _, s := range RetentionSettings {
 		value, wasSet := lastRun[s.BrokerKey]
-		if wasSet && !c.isRetentionSet(s) && Lookup(ScopeBroker, s.BrokerKey).Check(value) == nil {
+		isMissing := wasSet && !c.hasNewValue(s, lastRun)
+		if isMissing && Lookup(ScopeBroker, s.BrokerKey).Check(value) == nil && s.KeepsMore(value, c.RetentionValue(s, nil)) {
 			held[s.BrokerKey] = value
 		}
 	}
@@ -101,6 +138,7 @@ func (c *Config) WithHeldRetention(lastRun map[string]string) *Config {
 		return c
 	}
 	next := *c
+	maps.Copy(held, c.held)
 	next.held = held
 	result, _ := next.WithDynamic(c.perBroker, c.clusterDefault)
 	return result

@@ -45,6 +45,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	}
 	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{}),
 		storeFailed: make(chan struct{}), storeClosing: make(chan struct{})}
+	n.holds.lastActive = lastActivity(opts.Env.FS, opts.Config.Broker().LogDirs) // before this start writes there
 	n.memory = mempool.New(opts.MemoryBytes)
 	n.cleanerMemory = n.memory.Open(mempool.Tasks)
 	n.nextStart, n.stopWaitOver = n.newNextStart(), make(chan struct{})
@@ -266,6 +267,9 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		n.initial.createBeforeServing(ctx)
 	}
 	n.memory.OnTick(n.countMetadata)
+	if n.holds.config, err = n.withEvidentRetention(ctx, decided.lastRun); err != nil {
+		return err
+	}
 	n.holdLostRetention(decided.lastRun)
 	if err := n.openTiering(ctx, decided.ObjectStore); err != nil {
 		return err
@@ -273,7 +277,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	n.broker, err = broker.Open(ctx, broker.Options{
 		NodeID:             n.logs.NodeID(),
 		HostName:           host,
-		Config:             n.opts.Config,
+		Config:             n.holds.config,
 		Logs:               n.logs,
 		Store:              n.store,
 		Authorizer:         decided.authorizer,

@@ -101,6 +101,7 @@ func (n *Node) startServices() (stop func()) {
 		}
 	}
 	running.Go(func() { n.growInternalTopics(ctx) })
+	running.Go(func() { n.storeHolds(ctx) })
 	running.Go(func() { n.initial.createInBackground(ctx) })
 	return func() {
 		cancel()
