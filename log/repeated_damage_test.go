@@ -176,7 +176,8 @@ func TestBackgroundCheckLeavesDamageToTheRepairThatIsUnderWay(t *testing.T) {
 	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
 	r.change(2, OffsetRange{2, 3}, func(File, int64) {}) // as after the repair's write
 	noError(t, r.Repair(OffsetRange{2, 3}, func(wanted OffsetRange) (Copy, error) {
-		if r.manager.recheckDamage(); len(r.Damage()) == 0 {
+		r.manager.recheckDamage()
+		if len(r.Damage()) == 0 {
 			t.Error("readers are let in before the repair has corrected the transaction indexes")
 		}
 		return source.ReadCopy(wanted, 200)

@@ -174,6 +174,8 @@ var testsOfAdvice = map[string]string{
 	"findFewReplicas: config set topic":                      "TestClusterKeepsSeveralCopiesByDefault",
 	"checkHeldSettings: config set cluster":                  "TestMissingRetentionIsHeld",
 	"checkHeldTopics: config set topic":                      "TestRetentionThatARecoveryLosesIsHeld",
+	"checkHeldTopics: config set cluster":                    "TestHoldOutlastsAMissingLineAndReachesOtherBrokers",
+	"checkHeldTopics: config set broker":                     "TestRetentionOfABrokerThatARecoveryLosesIsHeld",
 	"checkGivenUp: consume":                                  "TestGivenUpJobIsReported",
 	"checkHangingTransactions: cluster hanging-transactions": "TestHangingTransactionIsReportedAndEnded",
 	"checkInternalTopics: cluster reassign":                  "TestAllViewsAgreeOnAnIncident",

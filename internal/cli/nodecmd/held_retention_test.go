@@ -2,6 +2,7 @@ package nodecmd
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -73,6 +74,22 @@ func TestRetentionThatARecoveryLosesIsHeld(t *testing.T) {
 	held.awaitEnd()
 	n.command(0, "config set topic ledger retention.ms=3600000 --execute")
 	n.awaitRetention("ledger", time.Hour)
+}
+
+func TestRetentionOfABrokerThatARecoveryLosesIsHeld(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	n := newWatched(t, "log.dirs="+dir)
+	startWatched(t, n)
+	n.command(0, "topic create ledger")
+	n.command(0, "produce ledger one")
+	n.loseChanges(dir, fmt.Sprintf("config set broker %d log.retention.ms=2592000000", n.server.NodeID()))
+	startWatched(t, n)
+	n.awaitRetention("ledger", 720*time.Hour+time.Millisecond)
+	held := n.advice(incident.KindHeldRetention)
+	held.run("config set broker", 0)
+	held.awaitEnd()
+	n.awaitRetention("ledger", 720*time.Hour)
 }
 
 // storedLogConfig returns the settings that a broker without a hold would give to the topic's logs.
