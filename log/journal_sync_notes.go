@@ -17,8 +17,9 @@ import (
 //
 // Nobody waits for a note. A truncation voids it like any other record.
 
-// syncNotePause is the time between two frames of notes, so that bulk writes do not cause a second sync each.
-const syncNotePause = 50 * time.Millisecond
+// syncNotePause is the time between two frames of notes. Bulk writes would otherwise cause a second sync each, which costs a fifth of
+// their CPU time.
+const syncNotePause = time.Second
 
 // noteOwnSync is called after a log has synced its own files. A broker with only bulk writes adds nothing but notes to the journal, so this
 // also empties the full files.

@@ -73,14 +73,16 @@ func replayOfOld(prepare func(path string) error) func(context.Context, *durabil
 		if err != nil {
 			return err
 		}
-		began := time.Now()
-		cpu, err := b.used(func() error { return b.consumeOldTopic(ctx) })
-		if err != nil {
-			return err
-		}
-		b.add(name+": CPU time", "cpu-s/GB", cpu.Seconds()/(float64(size)/1e9))
-		b.add(name+": rate", "MB/s", float64(size)/1e6/time.Since(began).Seconds())
-		return nil
+		return b.profileDuring(0, time.Second, func() error {
+			began := time.Now()
+			cpu, err := b.used(func() error { return b.consumeOldTopic(ctx) })
+			if err != nil {
+				return err
+			}
+			b.add(name+": CPU time", "cpu-s/GB", cpu.Seconds()/(float64(size)/1e9))
+			b.add(name+": rate", "MB/s", float64(size)/1e6/time.Since(began).Seconds())
+			return nil
+		})
 	}
 }
 

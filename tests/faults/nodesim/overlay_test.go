@@ -64,6 +64,7 @@ var filesThatHash = []string{"map.go", "runtime.go", "runtime_fast32.go", "runti
 // scalePatches shrink what has no setting, and is too large for a history of minutes.
 var scalePatches = []patch{
 	{"log/trust.go", "const trustPeriod = time.Minute", "const trustPeriod = time.Second"},
+	{"log/journal_sync_notes.go", "const syncNotePause = time.Second", "const syncNotePause = 50 * time.Millisecond"},
 	{"log/journal.go", "cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize)", "min($0, 128<<10)"},
 	{"metadata/raftstore/options.go", "o.SnapshotThreshold = 4096", "o.SnapshotThreshold = 32"},
 	{"metadata/raftstore/store.go", "config.TrailingLogs = aloneTrailingLogs", "$0; config.SnapshotInterval = 10 * time.Second"},
