@@ -144,6 +144,22 @@ func (l journaledLog) syncedEnd() int64 {
 	return l.notedEnd
 }
 
+// epochs returns the leader epochs of the batches by their base offsets. It leaves out version 1, after which Apache Kafka may have written
+// other batches at the same offsets.
+func (l journaledLog) epochs() map[int64]int32 {
+	epochs := map[int64]int32{}
+	for _, r := range l.records {
+		for b := r.batches; len(b) > 0 && !r.isV1; {
+			h, err := parseBatchHeader(b, 0)
+			if err != nil || h.size > int64(len(b)) {
+				break
+			}
+			epochs[h.baseOffset], b = h.epoch, b[h.size:]
+		}
+	}
+	return epochs
+}
+
 // isFirstSegmentInJournal reports whether the journal has the batches with which the log began. The file of a log's first segment is
 // created by the first append, so a power cut can take the whole file.
 func (r *logLoad) isFirstSegmentInJournal() bool {
@@ -182,7 +198,7 @@ func (r *logLoad) restoreFromJournal(o *openSegment, pos, next, limit int64) err
 	} else if !continues {
 		r.log.manager.opts.Logger.Warn("another program has written to the log after the journal, so the journal's records are not restored",
 			"partition", r.log.partition, "dir", r.dir, "logEndOffset", next, "journalEndOffset", lost.end)
-		r.journaled, r.journalEnd = nil, 0
+		r.journaled, r.journalEnd, r.journaledEpochs = nil, 0, nil
 		return nil
 	}
 	return r.writeRestored(o, pos, next, &lost)

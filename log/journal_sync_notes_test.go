@@ -78,3 +78,16 @@ func TestInterruptedStartForgetsNoSync(t *testing.T) {
 		}
 	}
 }
+
+func TestStartTakesTheEpochOfABatchFromTheJournal(t *testing.T) {
+	fsys := newFaultyFS()
+	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.BootID, o.NodeID, o.NoBackground = "1", 1, true })
+	appendDurably(t, logs[0])
+	want := logs[0].LatestEpoch()
+	kill(m)
+	fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[15] ^= 2; return b })
+	m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
+	if got := m.Get(logs[0].partition).LatestEpoch(); got != want {
+		t.Errorf("the log ends in epoch %d, want %d", got, want)
+	}
+}

@@ -78,6 +78,8 @@ type logLoad struct {
 	journaled  []journalRecord // this log's records in the journal
 	journalEnd int64           // they show that the log was synced up to this offset
 
+	journaledEpochs map[int64]int32 // the leader epochs of their batches, by base offset
+
 	// txnsFrom is the first offset for which the transaction indexes may lack entries. Those entries are rebuilt from the
 	// batches. It is noTxnsDoubted if the indexes are complete.
 	txnsFrom int64

@@ -9,7 +9,7 @@ import (
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
 	journaled := r.journal[journalKeyOf(l)]
-	r.journaled = journaled.records
+	r.journaled, r.journaledEpochs = journaled.records, journaled.epochs()
 	if r.keepsEnd {
 		r.journalEnd = journaled.syncedEnd()
 	}

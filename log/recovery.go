@@ -323,9 +323,12 @@ func (r *segmentRecovery) noteTimestamp(scan *batchScanner) error {
 	return err
 }
 
-// epochOf returns the leader epoch of a batch. The progress note overrules the header, because only the note's epoch is
+// epochOf returns the leader epoch of a batch. The journal and the progress note overrule the header, because only their epochs are
 // covered by a checksum.
 func (r *segmentRecovery) epochOf(h *batchHeader) int32 {
+	if epoch, ok := r.load.journaledEpochs[h.baseOffset]; ok {
+		return epoch
+	}
 	if noted := r.notedEpochs.EpochForOffset(h.baseOffset); noted >= 0 && h.epoch >= 0 && h.end() <= r.trustedPos {
 		return noted
 	}

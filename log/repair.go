@@ -90,6 +90,10 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 			return from, err
 		}
 	}
+	if r.size == 0 && slices.ContainsFunc(cuts, r.leavesBadBytes) {
+		// No batch would separate the repaired offsets from the bad bytes that stay, so they would count as damaged again.
+		return 0, &NoCopyError{Reason: "it has only a gap of the damaged offsets"}
+	}
 	// A start reads the end of a log to rebuild the producer state, and had to do so without the damaged batches.
 	unreplayed := l.unreplayed.Load()
 	wasPassed := unreplayed != nil && unreplayed.From < r.to && r.from < unreplayed.To

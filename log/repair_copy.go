@@ -27,6 +27,7 @@ type replacement struct {
 	hasBounds    bool
 	epochs       []EpochEntry // of the batches
 	hasNewEpochs bool         // the log's leader epochs lack some of them
+	hasBadEpochs bool         // those that begin in the replaced offsets are wrong
 	maxTimestamp int64
 	hasGaps      bool        // some offset has no record
 	firstGap     OffsetRange // the first offsets that no batch covers
@@ -207,6 +208,12 @@ func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
 	isInOrder := len(r.epochs) == 0 || r.epochs[len(r.epochs)-1].Epoch <= h.epoch
 	if own < h.epoch && h.epoch <= c.AnchorEpoch && isLate && isInOrder {
 		r.hasNewEpochs = true
+		return nil
+	}
+	// A start may also have taken an epoch from a damaged header. That entry begins in the damage, and an anchor behind it overrules it.
+	before := l.EpochForOffset(r.from - 1)
+	if c.AnchorOffset >= end && before < l.EpochForOffset(end-1) && before <= h.epoch && h.epoch <= c.AnchorEpoch && isInOrder {
+		r.hasNewEpochs, r.hasBadEpochs = true, true
 		return nil
 	}
 	return fmt.Errorf("it is from leader epoch %d, not %d", h.epoch, own)

@@ -72,6 +72,11 @@ func (r *replacement) findCuts() (cuts []cut, err error) {
 	return cuts, nil
 }
 
+// leavesBadBytes reports whether the bad bytes of a cut may also be those of offsets outside the replacement.
+func (r *replacement) leavesBadBytes(c cut) bool {
+	return c.hasBadBytes && (max(c.span.From, r.log.LocalStartOffset()) < r.from || c.span.To > r.to)
+}
+
 func (l *Log) noteBadBytes(s *segment, offsets OffsetRange) error {
 	return l.noteDamage(Damage{From: offsets.From, To: offsets.To, File: s.path(l.Dir(), logSuffix), Cause: "a repair has found no intact batch there"})
 }

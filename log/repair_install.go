@@ -101,7 +101,12 @@ func (r *replacement) addEpochs() error {
 		if err != nil {
 			return err
 		}
-		all := slices.DeleteFunc(slices.Concat(epochs.Entries(), r.epochs), func(e EpochEntry) bool { return e.Epoch < 0 })
+		own := epochs.Entries()
+		if r.hasBadEpochs {
+			following := EpochEntry{Epoch: epochs.EpochForOffset(r.to), StartOffset: r.to}
+			own = append(slices.DeleteFunc(slices.Clone(own), func(e EpochEntry) bool { return r.from <= e.StartOffset && e.StartOffset < r.to }), following)
+		}
+		all := slices.DeleteFunc(slices.Concat(own, r.epochs), func(e EpochEntry) bool { return e.Epoch < 0 })
 		slices.SortFunc(all, func(a, b EpochEntry) int {
 			return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.StartOffset, b.StartOffset))
 		})

@@ -231,3 +231,43 @@ func TestReadersDoNotWaitForTheReplayAfterAFlippedEpoch(t *testing.T) {
 		t.Error("the offsets have counted as damaged until the last read of the repair")
 	}
 }
+
+func TestRepairOverrulesAnEpochThatAStartHasTakenFromADamagedHeader(t *testing.T) {
+	var batches [][]byte
+	for offset, epoch := range []int32{0, 0, 0, 2, 2} {
+		batches = append(batches, keyedAt(t, int64(offset), epoch, "key", "value"))
+	}
+	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+	r.rewrite(0, func(b []byte) []byte { b[2*len(batches[0])+15] = 2; return b })
+	noError(t, r.fsys.disk.Remove(r.Dir()+"/"+checkpoint.LeaderEpochsName))
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	r.zero(2, OffsetRange{2, 3})
+	r.repairAll(source)
+	r.want(batches...)
+	if got, want := r.epochs.Load().Entries(), source.epochs.Load().Entries(); !slices.Equal(got, want) {
+		t.Errorf("the epochs are %v, want %v", got, want)
+	}
+}
+
+func TestGapThatCoversAPartOfTheDamageIsNoRepair(t *testing.T) {
+	batches := plainBatches(t, 8)
+	source, r := newRepairedReplica(t, true, batches[4:]...), newRepairedReplica(t, true, batches...)
+	r.change(0, OffsetRange{0, 5}, func(f File, _ int64) { f.WriteAt(make([]byte, 5*len(batches[0])), 0) })
+	if err := r.repairFrom(source, OffsetRange{0, 3}); !errors.As(err, new(*NoCopyError)) {
+		t.Errorf("%v, and the damage is %v", err, holesOf(r.Log))
+	}
+}
+
+func TestTruncationNeedsNoIndexFiles(t *testing.T) {
+	batches := plainBatches(t, 5)
+	r := newRepairedReplica(t, false, batches...)
+	r.remove(0, indexSuffix, timeIndexSuffix)
+	_, err := r.TruncateTo(3, repairTestEpoch)
+	noError(t, err)
+	r.add(batches[3])
+	r.add(batches[4])
+	wantRange(t, readAll(t, r.Log, 1), 0, 5)
+	if found, err := r.OffsetForTimestamp(1001, UpToLogEnd); err != nil || found.Offset != 1 {
+		t.Errorf("a search by time finds %+v, %v", found, err)
+	}
+}

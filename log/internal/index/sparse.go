@@ -276,7 +276,7 @@ func (x *Sparse) Truncate(count int) error {
 		x.tail.Store(newIndexTail(t.base, 0, t.entries[:count-t.base]))
 		return nil
 	}
-	f, err := x.fs.OpenFile(*x.path.Load(), os.O_RDWR, 0)
+	f, err := x.fs.OpenFile(*x.path.Load(), os.O_RDWR|os.O_CREATE, 0o644) // the entries of a removed file become zeros, which lead to the first batch
 	if err != nil {
 		return err
 	}

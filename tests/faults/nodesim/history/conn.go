@@ -156,15 +156,16 @@ func (c *conn) knowsOfEnd() bool {
 	return last.err != nil && isDue(last.arrival)
 }
 
-// isClientAwaitingMetadata reports whether the process is a client with a Metadata request that has no response yet.
+// isClientAwaitingMetadata reports whether the process is a client with a Metadata request that has no response yet, or that
+// may wait for its connection.
 //
 // franz-go 1.22.2 has no backoff after a fetch that fails with FENCED_LEADER_EPOCH. It relies on its Metadata request to end the
 // loop, and that request may have gone to a machine without power. It does the same at Apache Kafka, so these fetches and their
 // responses do not count towards maxWrites. A loop that goes on after the Metadata response still fails the history.
 func (p *process) isClientAwaitingMetadata() bool {
-	return subnetOf(p.host) == 0 && slices.ContainsFunc(p.world.network.links, func(l *link) bool {
+	return subnetOf(p.host) == 0 && (p.dialsUnderWay > 0 || slices.ContainsFunc(p.world.network.links, func(l *link) bool {
 		return l.client.owner == p && l.client.awaitsMetadata && l.client.err == nil
-	})
+	}))
 }
 
 func (c *conn) send(p packet) {

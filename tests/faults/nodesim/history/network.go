@@ -200,6 +200,8 @@ func (p *process) DialContext(ctx context.Context, _, address string) (net.Conn,
 	if l.from == l.to {
 		l.latency = 20 * time.Microsecond
 	}
+	p.dialsUnderWay++
+	defer func() { p.dialsUnderWay-- }()
 	for _, seconds := range []time.Duration{0, 1, 1, 1, 1, 1, 2, 4, 8, 16, 32, 64} { // Linux repeats a SYN like this
 		if err := pace.Sleep(ctx, seconds*time.Second+2*l.latency); err != nil {
 			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}

@@ -41,6 +41,8 @@ type process struct {
 	isBystander   bool   // no fault aims at its requests, which would otherwise take most of the faults from the applications
 	failedCommand string // the command line of an operator's process that has failed
 	afterWrite    func() // may be nil
+
+	dialsUnderWay int
 }
 
 func (w *world) newProcess(name string, host netip.Addr) *process {
