@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/internal/base/freelist"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // journal is a write-ahead log that all logs of a data directory share, so that one sync makes the batches of many logs durable. The
@@ -73,6 +74,8 @@ type journalFile struct {
 	isOld      bool // an earlier process wrote the file
 	mustErase  bool // its frames are overwritten with zeros when it is emptied; see journal.erase
 	isReusable bool // otherwise the file is removed when it is emptied
+
+	isDispensable bool // it is old, and its logs are synced, but their recovery points could not be written
 }
 
 const (
@@ -155,6 +158,9 @@ func (j *journal) addFreeFile() error {
 		return nil
 	}
 	f, err := j.createFile(journalMinFileSize)
+	if vfs.IsDiskFull(err) && j.dropDispensableFile() {
+		return nil // the caller tries again
+	}
 	if err != nil {
 		return err
 	}

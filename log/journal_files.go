@@ -204,7 +204,40 @@ func (j *journal) emptyFile(f *journalFile) ([]*Log, error) {
 	if err := j.syncLogs(logs); err != nil {
 		return nil, err
 	}
+	if f.isOld && len(logs) > 0 {
+		// Until a start has written its recovery points, only the old files show that the logs are synced.
+		if err := j.storeRecoveryPoints(logs); err != nil {
+			j.mu.Lock()
+			defer j.mu.Unlock()
+			f.isDispensable = true
+			return nil, err
+		}
+	}
 	return logs, j.freeFile(f)
+}
+
+// storeRecoveryPoints makes the checkpoint cover all batches of the logs. A start has flushed them, unless the disk was full.
+func (j *journal) storeRecoveryPoints(logs []*Log) error {
+	for _, l := range logs {
+		if l.recoveryPoint.Load() < l.LogEndOffset() {
+			if err := l.flushTo(l.LogEndOffset()); err != nil {
+				return l.fail("flush", err)
+			}
+		}
+	}
+	return j.dir.recoveryPoints.writeIfStale()
+}
+
+// dropDispensableFile removes an old file that waits only for a checkpoint, and reports whether it has. Otherwise no topic could be deleted
+// on a full disk, because that needs a new file to void the records in the old one.
+func (j *journal) dropDispensableFile() bool {
+	j.mu.Lock()
+	var f *journalFile
+	if i := slices.IndexFunc(j.files, func(f *journalFile) bool { return f.isDispensable }); i >= 0 {
+		f = j.files[i]
+	}
+	j.mu.Unlock()
+	return f != nil && j.dropFile(f) == nil
 }
 
 // freeFile makes a full file free, or removes it.

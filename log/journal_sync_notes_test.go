@@ -1,7 +1,10 @@
 package log
 
 import (
+	"syscall"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 func TestStartCutsNoBatchThatWasSyncedOutsideTheJournal(t *testing.T) {
@@ -89,5 +92,32 @@ func TestStartTakesTheEpochOfABatchFromTheJournal(t *testing.T) {
 	m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
 	if got := m.Get(logs[0].partition).LatestEpoch(); got != want {
 		t.Errorf("the log ends in epoch %d, want %d", got, want)
+	}
+}
+
+func TestStartOnAFullDiskForgetsNoSyncAndCanDeleteALog(t *testing.T) {
+	for _, deletes := range []bool{false, true} {
+		fsys := newFaultyFS()
+		options := func(o *ManagerOptions) { o.BootID, o.NodeID, o.NoBackground = "1", 1, true }
+		m, logs := openPartitions(t, fsys, 1, options)
+		for range 4 {
+			appendDurably(t, logs[0])
+		}
+		kill(m)
+		for _, suffix := range []string{indexSuffix, timeIndexSuffix} { // so that the start can load the log
+			noError(t, vfs.WriteFile(fsys, "/d/t-0/"+segmentName(0, suffix), nil, true))
+		}
+		fsys.failAfter(1, 0, syscall.ENOSPC)
+		m, logs = openPartitions(t, fsys, 1, options)
+		if deletes {
+			noError(t, m.dirs[0].journal.voidLogRecords(logs[0]))
+			kill(m)
+			continue
+		}
+		kill(m)
+		fsys.repair()
+		fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[90] ^= 1; return b })
+		m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
+		wantHoles(t, m.Get(logs[0].partition), 4)
 	}
 }

@@ -132,10 +132,6 @@ func (r *dirLoad) voidPreviousRunState() {
 			return
 		}
 	}
-	if len(r.journal) > 0 {
-		// Until the recovery points are written, only the journal shows that the logs are synced. On a full disk its removal makes the room.
-		_ = d.recoveryPoints.write()
-	}
 	d.journal.removeOldFiles()
 	if len(r.names)+len(r.recoveryPoints)+len(r.logStarts)+len(r.highWatermarks) == 0 {
 		d.claimed.Store(true) // a new directory has nothing to replace
