@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// readmeScenarios are those of -publish readme. They include the worst row of performancePage, which a test checks.
-const readmeScenarios = "start,idle,produce-16k,e2e,loaded,crash,steady-25-20ms,bill,durable-single"
+// readmeScenarios are those of -publish readme. They include the worst row of performancePage.
+const readmeScenarios = "start,idle,produce-16k,e2e,loaded,crash,steady-25-20ms,bill,durable-single,durable-wide"
 
 var (
 	endToEndRow = row{"p99 end-to-end latency (1000 records/s)", endToEndFigure + ": p99", "ms", lower}
