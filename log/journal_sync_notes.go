@@ -15,7 +15,7 @@ import (
 // records behind it. So the journal also gets a sync note: a record without batches, whose offset says how far the log's files are synced.
 // A log gets one after such a sync, and whenever the journal drops its last record.
 //
-// Nobody waits for a note. A truncation voids it like any other record.
+// An acknowledgement does not wait for its note. A truncation voids it like any other record.
 
 // syncNotePause is the time between two frames of notes. Bulk writes would otherwise cause a second sync each, which costs a fifth of
 // their CPU time.

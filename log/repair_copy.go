@@ -212,7 +212,9 @@ func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
 	}
 	// A start may also have taken an epoch from a damaged header. That entry begins in the damage, and an anchor behind it overrules it.
 	before := l.EpochForOffset(r.from - 1)
-	if c.AnchorOffset >= end && before < l.EpochForOffset(end-1) && before <= h.epoch && h.epoch <= c.AnchorEpoch && isInOrder {
+	canOverrule := c.AnchorOffset >= end && before < l.EpochForOffset(end-1)
+	isPlausible := before <= h.epoch && h.epoch <= c.AnchorEpoch && isInOrder
+	if canOverrule && isPlausible {
 		r.hasNewEpochs, r.hasBadEpochs = true, true
 		return nil
 	}

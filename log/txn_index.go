@@ -156,9 +156,9 @@ func (l *Log) replaceTxnIndexLocked(s *segment, entries []AbortedTxn) error {
 	return nil
 }
 
-// clearIntact takes offsets that have their original bytes again off the list of damage. If transaction indexes were rebuilt without those
-// batches, their next reader rebuilds them once more, also after a crash. No rebuild may be under way meanwhile: it has passed over the batches,
-// and its result would count as complete.
+// clearIntact removes offsets from the list of damage after they have got their original bytes back. A transaction index that was rebuilt
+// without those batches lacks their aborts, so it is marked for another rebuild. The lock waits for a rebuild that is running, which would
+// otherwise replace the marked index with another incomplete one.
 func (l *Log) clearIntact(intact OffsetRange) error {
 	l.txnReplayMu.Lock()
 	defer l.txnReplayMu.Unlock()

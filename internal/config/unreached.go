@@ -31,7 +31,9 @@ func (c *Config) reportUnreachedRestrictions(add func(local bool, key, format st
 		if harmless, restricts := listenerRestrictions[k.Name]; !restricts || value == "" || strings.EqualFold(value, harmless) {
 			continue
 		}
-		if k.Name == clientAuthKey && strings.EqualFold(value, "requested") { // it keeps nobody out, and the chart sets it for any TLS
+		// With "requested", clients without a certificate still connect, so it is no restriction. The chart sets it whenever TLS is on, and
+		// the strict profile would otherwise stop a release with SASL_SSL.
+		if k.Name == clientAuthKey && strings.EqualFold(value, "requested") {
 			continue
 		}
 		if reason := c.whyUnreached(k.Name, listener); reason != "" {

@@ -57,7 +57,7 @@ var faults = []fault{
 
 // faultPeriod is the time of one fault.
 type faultPeriod struct {
-	isStop       bool // a planned stop of a node, whose replicas copy nothing meanwhile
+	isStop       bool // the fault stops a node as planned, so its replicas fall behind
 	harm         harm
 	began, ended time.Time // ended is zero while it lasts
 }
