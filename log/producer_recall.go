@@ -78,8 +78,9 @@ func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *prot
 		if err != nil {
 			return err
 		}
-		if next != s.limit && s.limit > l.denseOffset() && segments.hasBase(s.limit) {
-			return errNoBatch // the segment is short, or the next one is missing
+		isShort := next != s.limit && s.limit > l.denseOffset() && segments.hasBase(s.limit) // or the next segment is missing
+		if isShort || l.damageErrorIn(next, s.limit) != nil {
+			return errNoBatch
 		}
 	}
 	return nil
@@ -116,6 +117,11 @@ func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.R
 		}
 		if scan.header.baseOffset < next {
 			return 0, offsetConflictError(o.path, &scan.header, "the lowest possible is", next)
+		}
+		// A repair that has got only some of the lost batches leaves a gap without bad bytes. A producer may retry a batch of that gap.
+		followsKnownBatch := start == 0 || scan.header.pos > start
+		if followsKnownBatch && l.damageErrorIn(next, scan.header.baseOffset) != nil {
+			return 0, errNoBatch
 		}
 		if err := scan.checkSmallBatch(); err != nil {
 			return 0, err

@@ -91,6 +91,9 @@ func (r *replacement) firstTxnWithoutMarker() (int64, error) {
 func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error) {
 	l := r.log
 	p, err := r.beginReplay()
+	if err == nil && !isDoubted && p.isRepeatedByNextRepair() {
+		return r.to, nil
+	}
 	for isDone := false; err == nil && !isDone; {
 		// The batches are read without the lock, up to the next snapshot.
 		from, end := p.offset, l.LogEndOffset()
@@ -112,6 +115,13 @@ func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error
 		return 0, err
 	}
 	return min(max(p.openAtDamage, r.from), r.to), nil
+}
+
+// isRepeatedByNextRepair reports whether more damage follows before the next snapshot. The repair of that damage then replays the same
+// batches. If each repair did so, a segment with a thousand flipped bits would be read a thousand times.
+func (p *producerReplay) isRepeatedByNextRepair() bool {
+	damage := withoutDamage(p.log.Damage(), OffsetRange{To: p.to})
+	return len(damage) > 0 && !slices.ContainsFunc(p.state.Snapshots(), func(at int64) bool { return p.from < at && at <= damage[0].From })
 }
 
 // correctLocked corrects what the log has derived from the offsets between from and p.offset, which are in the segment s. If isAtEnd is set,

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -461,6 +462,63 @@ func TestRetryOfADamagedBatchIsNotStoredTwice(t *testing.T) {
 	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
 	if info, err := retry(); err != nil || !info.Duplicate || info.FirstOffset != 1 {
 		t.Errorf("after the repair: %+v, %v", info, err)
+	}
+}
+
+// batchesOfOneProducer returns batches whose sequence numbers are their offsets.
+func batchesOfOneProducer(t *testing.T, count int32) (all [][]byte) {
+	for i := range count {
+		b := inEpochZero(idempotentBatch(t, 7, i))
+		binary.BigEndian.PutUint64(b, uint64(i))
+		all = append(all, b)
+	}
+	return all
+}
+
+// A repair that has got only some of the lost batches leaves a gap without bad bytes.
+func TestRetryFromBeforeAPartlyRepairedGapIsNotRejected(t *testing.T) {
+	all := batchesOfOneProducer(t, 6)
+	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
+	r.change(2, OffsetRange{2, 5}, func(f File, pos int64) { f.Truncate(pos) })
+	noError(t, r.location.Load().dir.recoveryPoints.write())
+	r.start(r.fsys.disk.AfterKill(), "boot-1")
+	noError(t, r.repairFrom(source, OffsetRange{3, 5}))
+	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+	retry := func() (AppendInfo, error) {
+		return appendAsLeader(r.Log, idempotentBatch(t, 7, 1), AppendOptions{RequestVersion: 9, LeaderEpoch: repairTestEpoch + 1})
+	}
+	if info, err := retry(); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("with the damage %v: %+v, %v", r.Damage(), info, err)
+	}
+	noError(t, r.repairFrom(source, OffsetRange{2, 3}))
+	if info, err := retry(); err != nil || !info.Duplicate || info.FirstOffset != 1 {
+		t.Errorf("after the repair: %+v, %v", info, err)
+	}
+}
+
+// The check of the producer state reads the whole segment, and so finds the third flip.
+func TestOnlyTheLastRepairInASegmentReadsAllOfIt(t *testing.T) {
+	all := batchesOfOneProducer(t, 5)
+	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
+	r.manager.runningSince = time.Time{} // the damage is found after the start
+	for _, offset := range []int64{4, 2, 0} {
+		r.flip(offset, 70)
+	}
+	noError(t, r.clearDamage(4, 5))
+	for _, step := range []struct{ repaired, left int64 }{{0, 2}, {2, 4}} {
+		noError(t, r.repairFrom(source, OffsetRange{step.repaired, step.repaired + 1}))
+		if damage := r.Damage(); len(damage) != 1 || damage[0].From != step.left {
+			t.Fatalf("after the repair of offset %d the log knows of %v", step.repaired, damage)
+		}
+	}
+}
+
+func TestRetentionPassesADamagedSegmentWhoseFileIsRemoved(t *testing.T) {
+	r := newRepairedReplica(t, false, plainBatches(t, 8)...)
+	r.flip(7, 70)
+	r.remove(r.segments.Load().active().baseOffset, logSuffix)
+	if _, err := r.DeleteOldSegments(); err != nil || r.Err() != nil {
+		t.Errorf("retention: %v; the log: %v", err, r.Err())
 	}
 }
 

@@ -3,7 +3,6 @@ package log
 import (
 	"errors"
 	"io"
-	"os"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -277,18 +276,21 @@ func (l *Log) retentionTimestampLocked(s *segment) (int64, error) {
 	return t, nil
 }
 
+// lastModified returns the time of the last write to a segment's file. If that file has been removed from outside, the segment counts as
+// written just now. Its records wait for a repair, and an error would take the whole log offline.
 func (l *Log) lastModified(s *segment) (int64, error) {
 	info, err := l.fs().Stat(s.path(l.Dir(), logSuffix))
-	if errors.Is(err, os.ErrNotExist) && s.size.Load() == 0 {
-		return s.created, nil
-	}
-	if err != nil {
-		if isNotExist(err) && s.gone.Load() {
-			err = errSegmentGone
-		}
+	switch {
+	case err == nil:
+		return info.ModTime().UnixMilli(), nil
+	case !isNotExist(err):
 		return 0, err
+	case s.size.Load() == 0:
+		return s.created, nil
+	case s.gone.Load():
+		return 0, errSegmentGone
 	}
-	return info.ModTime().UnixMilli(), nil
+	return l.manager.nowMs(), nil
 }
 
 // searchSegment finds the first record in the segment with an offset >= from and a timestamp >= timestamp.
