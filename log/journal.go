@@ -48,9 +48,9 @@ type journal struct {
 	isEmptying  bool           // a goroutine empties the full files
 	closed      bool
 
-	unwrittenNotes map[*Log]journalTail // see journal_sync_notes.go
-	isNoting       bool                 // a goroutine writes them
-	isNoteDue      bool                 // noteSyncs was called since its last attempt
+	unwrittenNotes map[*Log]syncNote // see journal_sync_notes.go
+	isNoting       bool              // a goroutine writes them
+	isNoteDue      bool              // noteSyncs was called since its last attempt
 }
 
 // journalFile is one file of the journal. The fields from salt on are guarded by journal.mu.
@@ -98,7 +98,7 @@ const (
 func newJournal(d *dataDir) *journal {
 	return &journal{
 		dir: d, maxFileSize: cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize),
-		creating: make(chan struct{}, 1), unwrittenNotes: map[*Log]journalTail{},
+		creating: make(chan struct{}, 1), unwrittenNotes: map[*Log]syncNote{},
 	}
 }
 

@@ -35,7 +35,12 @@ import (
 //	4  partition   4   its highest bit is set if all earlier records of the log are void, see [journal.voidLogRecords]
 //	8  topic id   16
 //	24 offset      8   everything below this offset is in the log's own files, or in earlier records
-//	32 batches         the log's batches, starting at that offset. A sync note has none, see journal_sync_notes.go
+//	32 batches         the log's batches, starting at that offset
+//
+// In the place of batches, a sync note (see journal_sync_notes.go) has nothing, or 12 bytes, which is less than any batch:
+//
+//	32 epoch       4   the leader epoch of the last batch below the offset
+//	36 start       8   the offset at which that epoch began
 //
 // Version 1 is only read. Its header has the magic BNJOUR01, a generation that orders the files, the salt, and a CRC-32C. It has neither
 // blocks nor frames: each record follows a CRC-32C that covers the salt and that record.
@@ -45,6 +50,7 @@ const (
 	journalFrameHeaderSize = 16
 	journalRecordSize      = 32 // size of a record without its batches
 	journalTrailerSize     = 8  // the field unsynced
+	journalNoteEpochSize   = 12
 	journalVoids           = 1 << 31
 
 	journalMagicV1      = "BNJOUR01"
@@ -65,6 +71,7 @@ type journalRecord struct {
 	offset  int64
 	batches []byte
 	isV1    bool
+	epoch   *EpochEntry // of a sync note, if it has one
 
 	sequence uint64 // of its frame; 0 in version 1
 	lostEnd  int64  // if the record is damaged, it has no batches, and this is the offset at which they ended
@@ -101,6 +108,16 @@ func appendJournalRecordHeader(b []byte, r journalRecord, size int64) []byte {
 	b = binary.BigEndian.AppendUint32(b, partition)
 	b = append(b, r.key.topicID[:]...)
 	return binary.BigEndian.AppendUint64(b, uint64(r.offset))
+}
+
+// appendSyncNote appends a sync note. It leaves out an unknown epoch.
+func appendSyncNote(b []byte, key journalKey, offset int64, e EpochEntry) []byte {
+	if e.Epoch < 0 {
+		return appendJournalRecordHeader(b, journalRecord{key: key, offset: offset}, 0)
+	}
+	b = appendJournalRecordHeader(b, journalRecord{key: key, offset: offset}, journalNoteEpochSize)
+	b = binary.BigEndian.AppendUint32(b, uint32(e.Epoch))
+	return binary.BigEndian.AppendUint64(b, uint64(e.StartOffset))
 }
 
 // sealJournalFrame fills in the header of a frame, and returns the frame with its padding.
@@ -233,6 +250,10 @@ func cutJournalRecord(b []byte) (r journalRecord, rest []byte, ok bool) {
 		voids:   partition&journalVoids != 0,
 		offset:  int64(binary.BigEndian.Uint64(b[24:])),
 		batches: b[journalRecordSize:size],
+	}
+	if len(r.batches) == journalNoteEpochSize {
+		r.epoch = &EpochEntry{Epoch: int32(binary.BigEndian.Uint32(r.batches)), StartOffset: int64(binary.BigEndian.Uint64(r.batches[4:]))}
+		r.batches = nil
 	}
 	return r, b[size:], true
 }

@@ -44,6 +44,8 @@ func (j *journal) list(entries []fs.DirEntry) (paths []string, err error) {
 type journaledLog struct {
 	records  []journalRecord // without the sync notes
 	notedEnd int64           // the offset of the last sync note
+	// notedEpochs are the last sync notes of each epoch, in the order of their offsets.
+	notedEpochs []journalRecord
 }
 
 // read reads the journal files that an earlier process has left, and returns the records that have not been voided. The
@@ -90,7 +92,7 @@ func (j *journal) read(paths []string) (map[journalKey]journaledLog, error) {
 			}
 			found := logs[r.key]
 			if r.isSyncNote() {
-				found.notedEnd = r.offset
+				found.addSyncNote(r)
 			} else {
 				found.records = append(found.records, r)
 			}
@@ -132,6 +134,13 @@ func (r *journalRecord) end() int64 {
 		end, b = h.lastOffset+1, b[h.size:]
 	}
 	return end
+}
+
+func (l *journaledLog) addSyncNote(r journalRecord) {
+	l.notedEnd = r.offset
+	if r.epoch != nil {
+		l.notedEpochs = append(slices.DeleteFunc(l.notedEpochs, func(n journalRecord) bool { return n.epoch.Epoch >= r.epoch.Epoch }), r)
+	}
 }
 
 // syncedEnd returns the offset up to which the log was synced, as far as the journal shows.

@@ -15,6 +15,9 @@ import (
 // records behind it. So the journal also gets a sync note: a record without batches, whose offset says how far the log's files are synced.
 // A log gets one after such a sync, and whenever the journal drops its last record.
 //
+// A note also has the leader epoch of the last synced batch. No checksum covers that field of a header, and the epoch file is written
+// lazily. A leader that believed a flipped epoch would make its followers truncate their good copies.
+//
 // An acknowledgement does not wait for its note. A truncation voids it like any other record.
 
 // syncNotePause is the time between two frames of notes. Bulk writes would otherwise cause a second sync each, which costs a fifth of
@@ -46,14 +49,29 @@ func (j *journal) noteSyncs(logs ...*Log) {
 	}
 }
 
-// syncNote returns an empty tail at the log's synced offset. ok is false if a start would have no use for it.
-func (l *Log) syncNote() (note journalTail, ok bool) {
+// syncNote is a note that has yet to be written.
+type syncNote struct {
+	journalTail            // empty, at the log's synced offset
+	epoch       EpochEntry // of the last batch below that offset; the epoch is -1 if it is unknown
+}
+
+// syncNote returns the log's present note. ok is false if a start would have no use for it.
+func (l *Log) syncNote() (note syncNote, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	// After a truncation into a batch, the log ends above its last batch. A start would take the offsets in between for lost.
 	synced := journalCursor{offset: min(l.syncedOffset.Load(), l.logEndOffset.Load()-max(l.missing, 0))}
 	ok = synced.offset > 0 && !l.TopicID().IsZero() && !l.IsFuture() && l.Err() == nil
-	return journalTail{log: l, truncations: l.truncations.Load(), from: synced, to: synced}, ok
+	note = syncNote{journalTail{log: l, truncations: l.truncations.Load(), from: synced, to: synced}, EpochEntry{Epoch: -1}}
+	if epochs := l.epochs.Load(); epochs != nil {
+		for _, e := range slices.Backward(epochs.Entries()) {
+			if e.StartOffset < synced.offset {
+				note.epoch = e
+				break
+			}
+		}
+	}
+	return note, ok
 }
 
 // writeSyncNotes makes one attempt after each call of noteSyncs. If the journal has no room, the notes wait for the next call, and the
@@ -81,7 +99,7 @@ func (j *journal) writeSyncNotes() {
 // reserveSyncNotesLocked returns a frame with the unwritten notes, or nil if there are none or the journal has no room.
 func (j *journal) reserveSyncNotesLocked() (*journalFrame, error) {
 	j.isNoteDue = false
-	maps.DeleteFunc(j.unwrittenNotes, func(l *Log, t journalTail) bool { return t.isOutdated() || l.Err() != nil })
+	maps.DeleteFunc(j.unwrittenNotes, func(l *Log, note syncNote) bool { return note.isOutdated() || l.Err() != nil })
 	if len(j.unwrittenNotes) == 0 {
 		return nil, nil
 	}
@@ -89,10 +107,10 @@ func (j *journal) reserveSyncNotesLocked() (*journalFrame, error) {
 	if f == nil {
 		return nil, err
 	}
-	buf := j.newFrameBuffer(int64(len(j.unwrittenNotes)) * journalRecordSize)
+	buf := j.newFrameBuffer(int64(len(j.unwrittenNotes)) * (journalRecordSize + journalNoteEpochSize))
 	for _, l := range slices.SortedFunc(maps.Keys(j.unwrittenNotes), compareLogs) {
 		f.logs[journalKeyOf(l)] = true
-		buf = appendJournalRecordHeader(buf, journalRecord{key: journalKeyOf(l), offset: j.unwrittenNotes[l].to.offset}, 0)
+		buf = appendSyncNote(buf, journalKeyOf(l), j.unwrittenNotes[l].to.offset, j.unwrittenNotes[l].epoch)
 	}
 	clear(j.unwrittenNotes)
 	return j.reserveLocked(f, buf)

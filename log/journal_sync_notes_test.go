@@ -30,6 +30,16 @@ func TestStartCutsNoBatchThatWasSyncedOutsideTheJournal(t *testing.T) {
 			_, err := truncateTo(l, 4)
 			noError(t, err)
 		},
+		"a truncation has lowered the recovery point": func(t *testing.T, l, _ *Log) {
+			l.SetConfig(configWith(func(c *Config) { c.Durable = DurableOn }))
+			for range 6 {
+				mustAppend(t, l, testBatch(t, 1, 100, 1))
+			}
+			noError(t, l.Flush())
+			noError(t, l.location.Load().dir.recoveryPoints.write())
+			_, err := truncateTo(l, 4)
+			noError(t, err)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys := newFaultyFS()
@@ -83,15 +93,18 @@ func TestInterruptedStartForgetsNoSync(t *testing.T) {
 }
 
 func TestStartTakesTheEpochOfABatchFromTheJournal(t *testing.T) {
-	fsys := newFaultyFS()
-	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.BootID, o.NodeID, o.NoBackground = "1", 1, true })
-	appendDurably(t, logs[0])
-	want := logs[0].LatestEpoch()
-	kill(m)
-	fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[15] ^= 2; return b })
-	m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
-	if got := m.Get(logs[0].partition).LatestEpoch(); got != want {
-		t.Errorf("the log ends in epoch %d, want %d", got, want)
+	for _, size := range []int{100, journalMaxTailSize} { // the journal has the batch itself, or only a sync note
+		fsys := newFaultyFS()
+		m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.BootID, o.NodeID, o.NoBackground = "1", 1, true })
+		mustAppend(t, logs[0], testBatch(t, 1, size, 1))
+		logs[0].WaitDurable(1, func(err error) { noError(t, err) })
+		want := logs[0].LatestEpoch()
+		kill(m)
+		fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[15] ^= 2; return b })
+		m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
+		if got := m.Get(logs[0].partition).LatestEpoch(); got != want {
+			t.Errorf("with %d bytes the log ends in epoch %d, want %d", size, got, want)
+		}
 	}
 }
 

@@ -79,6 +79,7 @@ type logLoad struct {
 	journalEnd int64           // they show that the log was synced up to this offset
 
 	journaledEpochs map[int64]int32 // the leader epochs of their batches, by base offset
+	syncNotes       []journalRecord // see journaledLog.notedEpochs
 
 	// txnsFrom is the first offset for which the transaction indexes may lack entries. Those entries are rebuilt from the
 	// batches. It is noTxnsDoubted if the indexes are complete.

@@ -9,7 +9,7 @@ import (
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
 	journaled := r.journal[journalKeyOf(l)]
-	r.journaled, r.journaledEpochs = journaled.records, journaled.epochs()
+	r.journaled, r.journaledEpochs, r.syncNotes = journaled.records, journaled.epochs(), journaled.notedEpochs
 	if r.keepsEnd {
 		r.journalEnd = journaled.syncedEnd()
 	}

@@ -329,6 +329,11 @@ func (r *segmentRecovery) epochOf(h *batchHeader) int32 {
 	if epoch, ok := r.load.journaledEpochs[h.baseOffset]; ok {
 		return epoch
 	}
+	for _, note := range r.load.syncNotes {
+		if h.epoch >= 0 && note.epoch.StartOffset <= h.baseOffset && h.baseOffset < note.offset {
+			return note.epoch.Epoch
+		}
+	}
 	if noted := r.notedEpochs.EpochForOffset(h.baseOffset); noted >= 0 && h.epoch >= 0 && h.end() <= r.trustedPos {
 		return noted
 	}

@@ -25,7 +25,10 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	if offset < l.logEndOffset.Load() {
 		defer l.pauseCleanerForTruncation(offset)()
 	}
-	if journal := l.location.Load().dir.journal; journal.hasLiveRecords(l) {
+	// A truncation voids the log's records in the journal, and lowers the stored recovery point to the beginning of a segment. Without a
+	// new sync note, a start would take damage to the remaining batches for a torn tail.
+	journal := l.location.Load().dir.journal
+	if journal.hasLiveRecords(l) || (offset < l.logEndOffset.Load() && l.Config().Durable == DurableOn) {
 		defer journal.renewSyncNotes([]*Log{l})
 	}
 	var waiters []durableWaiter

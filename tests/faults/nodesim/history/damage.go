@@ -3,8 +3,10 @@
 package history
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"io/fs"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -67,6 +69,25 @@ func (m *machine) noteAccess(op crashfs.Op) {
 func (m *machine) isCached(file string, from, to int64) bool {
 	return m.node.state != killed && slices.ContainsFunc(m.accesses, func(a fileAccess) bool {
 		return time.Since(a.at) <= cacheTime && strings.HasPrefix(a.Path, file) && a.Pos < to && from < a.Pos+a.Size
+	})
+}
+
+// syncNoteTime is how long a sync note may take to reach the journal. overlay_test.go shortens the pause between notes.
+const syncNoteTime = 60 * time.Millisecond
+
+// lacksSyncNote reports whether the node was killed right after it had written some of these bytes, and the journal lacks the segment's
+// last batch. Nothing on the disk then shows that they were synced, so no start can tell damage there from a torn write.
+func (m *machine) lacksSyncNote(s *storedSegment, from, to int64) bool {
+	isFresh := m.node.state == killed && slices.ContainsFunc(m.accesses, func(a fileAccess) bool {
+		return a.Changes && m.killedAt.Sub(a.at) <= syncNoteTime && a.Path == s.file && a.Pos < to && from < a.Pos+a.Size
+	})
+	if !isFresh {
+		return false
+	}
+	journal := path.Join(path.Dir(path.Dir(s.file)), log.JournalDirName)
+	files, _ := m.disk.ReadDir(journal)
+	return !slices.ContainsFunc(files, func(f fs.DirEntry) bool {
+		return !f.IsDir() && bytes.Contains(m.readFile(path.Join(journal, f.Name())), s.batches[len(s.batches)-1].bytes)
 	})
 }
 
@@ -245,7 +266,7 @@ func (m *machine) damage(tp protocol.TopicPartition) bool {
 		hurt := m.chooseInjury(s, oneOf(s.batches...), m.site.isCompacted(tp.Topic))
 		if hurt.from < hurt.to {
 			lost := wound{m, tp, s.offsetsOf(hurt.from, hurt.to)}
-			if m.isCached(s.file, hurt.from, hurt.to) || !m.site.hasGoodCopy(lost) {
+			if m.isCached(s.file, hurt.from, hurt.to) || m.lacksSyncNote(s, hurt.from, hurt.to) || !m.site.hasGoodCopy(lost) {
 				continue
 			}
 			w.wounds = append(w.wounds, lost)

@@ -33,6 +33,7 @@ type machine struct {
 	hangsUntil, slowUntil, fullUntil time.Time
 	syncsStallUntil, someStallUntil  time.Time
 	accesses                         []fileAccess // the recent ones, in a history with damage
+	killedAt                         time.Time
 	filesWithWrongEpoch              []string
 
 	isTaken    bool // by a fault that ends or pauses the process
@@ -103,6 +104,9 @@ func (m *machine) start() {
 }
 
 func (m *machine) kill() {
+	if m.node.state != killed {
+		m.killedAt = time.Now()
+	}
 	m.node.kill()
 	m.disk = m.disk.AfterKill()
 }
