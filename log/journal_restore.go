@@ -233,6 +233,9 @@ func (r *logLoad) restoreBefore(o *openSegment, start, end, from, to int64) (pos
 
 func (r *logLoad) writeRestored(o *openSegment, pos, from int64, lost *lostBatches) error {
 	l := r.log
+	if err := r.markDamagedIfMarkersRestored(o.segment, from, lost.batches); err != nil {
+		return err
+	}
 	for _, batch := range lost.batches {
 		if _, err := o.file.f.WriteAt(batch, pos); err != nil {
 			return err

@@ -207,9 +207,11 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 	if knowsStart {
 		start = max(start, entries[0].StartOffset)
 	}
-	// After a power cut it may have neither. The journal then shows what the log had, because retention erases its records there.
-	if len(entries) == 0 && len(r.journaled) > 0 && len(r.segments) > 0 {
-		start, knowsStart = max(start, r.journaled[0].offset), true
+	// After a power cut it may have neither. Retention writes the epochs, so it has deleted nothing yet. If the journal shows batches before
+	// the first segment, that segment's predecessor is lost, and it may have begun before the journal's first record.
+	if len(entries) == 0 && len(r.segments) > 0 {
+		first := r.segments[0].baseOffset
+		knowsStart = (len(r.journaled) > 0 && r.journaled[0].offset < first) || (len(r.syncNotes) > 0 && r.syncNotes[0].epoch.StartOffset < first)
 	}
 	// After a crash, the epochs may lag behind retention. A file that retention has renamed shows that. It stays until the start has
 	// written the epochs, because another crash may come first.

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // noTxnsDoubted is the value of logLoad.txnsFrom if no transaction index can lack entries.
@@ -54,6 +55,27 @@ func (r *logLoad) markDamagedIfIndexesMissing(s *segment) error {
 	if r.recoveryPoint <= s.baseOffset || r.indexed[s.baseOffset] {
 		return nil
 	}
+	return r.markTxnIndexDamaged(s)
+}
+
+// markDamagedIfMarkersRestored is called before batches from the offset from on are restored from the journal. If a power cut has taken
+// them, their aborts are indexed again anyway. Otherwise their segment was lost, and its transaction index may have gone with it, or may
+// now belong to the segment before. Readers would then get aborted records.
+func (r *logLoad) markDamagedIfMarkersRestored(s *segment, from int64, batches [][]byte) error {
+	isRebuiltAnyway := r.note == nil && from >= r.recoveryPoint
+	if isRebuiltAnyway || !slices.ContainsFunc(batches, isControlBatch) {
+		return nil
+	}
+	r.txnsFrom = min(r.txnsFrom, from)
+	return r.markTxnIndexDamaged(s)
+}
+
+func isControlBatch(batch []byte) bool {
+	h, err := protocol.ParseRecordBatch(batch)
+	return err == nil && h.IsControl()
+}
+
+func (r *logLoad) markTxnIndexDamaged(s *segment) error {
 	f, err := r.log.fs().OpenFile(s.path(r.dir, damagedTxnIndexSuffix), os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
 		return err

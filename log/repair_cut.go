@@ -15,8 +15,8 @@ type cut struct {
 	segment     *segment
 	size, limit int64       // the size of the segment, and the offset at which it ends
 	start, end  int64       // file positions
-	span        OffsetRange // the offsets between those intact batches
 	hasBadBytes bool
+	span        OffsetRange // the offsets that the bad bytes may have held
 }
 
 // verifyNeighbors returns [ErrRepairOutdated] if the damage reaches further than the replacement, and notes that. A segment that has become
@@ -87,23 +87,34 @@ func (r *replacement) locate(c *cut) error {
 		return err
 	}
 	defer walk.close()
-	c.start, c.end, c.span = walk.scan.pos, c.size, OffsetRange{c.segment.baseOffset, c.limit}
-	intactBytes := int64(0)
+	c.start, c.end = walk.scan.pos, c.size
+	pos, next := c.start, c.segment.baseOffset // what follows the last intact batch
+	passBadBytes := func(following int64) {
+		if !c.hasBadBytes {
+			c.span.From = next
+		}
+		c.hasBadBytes, c.span.To = true, following
+	}
 	for walk.next() {
 		h := &walk.header
-		if h.lastOffset < r.from {
-			c.start, c.span.From, intactBytes = h.end(), h.lastOffset+1, 0
-		} else if h.baseOffset >= r.to {
-			c.end, c.span.To = h.pos, h.baseOffset
-			if h.magic < 2 {
-				c.span.To, _ = firstOffsetAndCount(walk.batch, h.lastOffset)
-			}
-			break
-		} else {
-			intactBytes += h.size
+		switch {
+		case h.lastOffset < r.from:
+			c.start = h.end()
+		case pos < h.pos && h.magic < 2:
+			first, _ := firstOffsetAndCount(walk.batch, h.lastOffset)
+			passBadBytes(first)
+		case pos < h.pos:
+			passBadBytes(h.baseOffset)
 		}
+		if h.baseOffset >= r.to {
+			c.end = h.pos
+			return nil
+		}
+		pos, next = h.end(), h.lastOffset+1
 	}
-	c.hasBadBytes = intactBytes < c.end-c.start
+	if pos < c.size {
+		passBadBytes(c.limit)
+	}
 	return walk.err
 }
 

@@ -556,17 +556,71 @@ func TestFetchedBatchDoesNotFollowTheGapOfTruncatedDamage(t *testing.T) {
 	}
 }
 
+// The gap at offset 6 follows an intact batch, so the bad bytes cannot have held it.
+func TestRepairTakesNoGapBehindAnIntactBatchForDamage(t *testing.T) {
+	all := [][]byte{keyedAt(t, 0, 0, "a", "1"), keyedAt(t, 3, 0, "b", "1"), keyedAt(t, 5, 0, "c", "1"), keyedAt(t, 7, 0, "d", "1")}
+	source, r := newRepairedReplica(t, true, all...), newRepairedReplica(t, true, all...)
+	r.zero(3, OffsetRange{1, 6})
+	noError(t, r.repairFrom(source, OffsetRange{1, 6}))
+	r.want(all...)
+}
+
+// addDurably appends a batch, and waits until it could be acknowledged.
+func (r *repairedReplica) addDurably(batch []byte) {
+	r.add(batch)
+	synced := make(chan error, 1)
+	r.WaitDurable(r.LogEndOffset(), func(err error) { synced <- err })
+	r.manager.RunUrgent()
+	noError(r.t, <-synced)
+}
+
+func TestAbortThatTheJournalRestoresIntoAMissingSegmentIsIndexed(t *testing.T) {
+	plain := plainBatches(t, 7)
+	for _, flushes := range []bool{false, true} {
+		r := newRepairedReplica(t, false, transactionalBatch(t, 0, 6, 0), inEpochZero(markerAt(1, 6, false))) // creates the index
+		r.addDurably(plain[2])
+		r.addDurably(transactionalBatch(t, 3, 7, 0))
+		r.addDurably(inEpochZero(markerAt(4, 7, false)))
+		r.addDurably(plain[5])
+		if flushes {
+			noError(t, r.Flush())
+			noError(t, r.location.Load().dir.recoveryPoints.write())
+		}
+		r.manager.RunProgress()
+		r.remove(0, logSuffix)
+		r.start(r.fsys.disk.AfterKill(), "boot-1")
+		if aborted, err := r.collectAborted(*r.segments.Load(), 3, 5); err != nil || len(aborted) != 1 {
+			t.Errorf("flushed: %v; the aborts are %v, with the damage %v: %v", flushes, aborted, r.Damage(), err)
+		}
+	}
+}
+
+// The journal has only the end of the missing segment, and no epochs show where the log began.
+func TestYoungLogDoesNotBeginWithItsFirstRecordInTheJournal(t *testing.T) {
+	batches := plainBatches(t, 7)
+	r := newRepairedReplica(t, false)
+	r.add(batches[0])
+	noError(t, r.syncBatches())
+	for _, b := range batches[1:] {
+		r.addDurably(b)
+	}
+	r.fsys.disk.Remove(r.Dir() + "/leader-epoch-checkpoint")
+	r.remove(0, segmentSuffixes...)
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	if start, damage := r.LocalStartOffset(), r.Damage(); start != 0 || len(damage) != 1 || damage[0].From != 0 {
+		t.Errorf("the log begins at %d, with the damage %v", start, damage)
+	}
+}
+
 // The log is so young that only the journal knows where it began.
 func TestFirstSegmentThatOnlyTheJournalKnowsIsNotTakenForDeleted(t *testing.T) {
 	batches := plainBatches(t, 7)
 	r := newRepairedReplica(t, false)
 	for _, b := range batches {
-		r.add(b)
-		if r.SegmentCount() == 1 {
-			synced := make(chan error, 1)
-			r.WaitDurable(r.LogEndOffset(), func(err error) { synced <- err })
-			r.manager.RunUrgent()
-			noError(t, <-synced)
+		if r.LogEndOffset() < 5 { // the first segment
+			r.addDurably(b)
+		} else {
+			r.add(b)
 		}
 	}
 	r.fsys.disk.Remove(r.Dir() + "/leader-epoch-checkpoint")
