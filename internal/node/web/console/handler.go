@@ -200,7 +200,8 @@ type page struct {
 	Node     int32
 	Body     any
 
-	QuorumLost bool // the metadata behind the page may be old
+	QuorumLost bool     // the metadata behind the page may be old
+	Success    []string // what the last form has changed; see [pageRequest.succeed]
 }
 
 func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, name, title, section string, body any) {
@@ -209,6 +210,7 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, nam
 	if who := web.MayCall(r); who != nil {
 		p.User = who.Principal.String()
 		p.QuorumLost = h.options.IsQuorumLost()
+		p.Success = takeSuccess(w, r)
 	}
 	var b bytes.Buffer
 	if err := h.pages[name].Execute(&b, &p); err != nil {
@@ -259,7 +261,7 @@ func (v *pageRequest) showPage(name, title, section string, body any) error {
 	return nil
 }
 
-// seeOther sends the browser to another page, as after a form that has changed something.
+// seeOther sends the browser to another page. A form that has changed something calls [pageRequest.succeed] instead.
 func (v *pageRequest) seeOther(path string, query ...string) error {
 	if len(query) > 0 {
 		path += "?" + queryOf(query...)

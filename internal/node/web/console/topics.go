@@ -510,7 +510,7 @@ func (v *pageRequest) submitNewTopicForm() error {
 		f.Failure = v.toDisplayedError(err)
 		return v.showPage("new-topic", "New topic", "topics", f)
 	}
-	return v.seeOther("/topics/" + f.Name)
+	return v.succeed("Created topic "+f.Name+".", "/topics/"+f.Name)
 }
 
 func (v *pageRequest) createTopic(f *newTopicForm) error {
