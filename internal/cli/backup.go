@@ -26,7 +26,11 @@ func backupCommand() *command {
 It saves all topics with their settings, the ACLs, the quotas and the cluster-wide broker settings. For each TOPIC,
 which is a name or a pattern such as 'orders*', it also saves the committed records, their schemas and the consumer
 group offsets. Topics are read one after another while clients keep running. Passwords cannot be saved. DIR must be
-new or empty.`,
+new or empty.
+
+The exit code is 1 if the backup lacks something, such as a partition that cannot be read, records that retention has
+deleted during the backup, or topics that the user may not see. It waits up to --timeout for an open transaction. Each
+lack is named, and the rest can be restored.`,
 		complete: []string{"", "topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&noRecords, "no-records", 0, "save only the metadata; needed if no TOPIC is named")
@@ -51,7 +55,12 @@ new or empty.`,
 				return backupFailure(err)
 			}
 			e.printWarnings(warnings)
-			return e.show(m, func(w io.Writer) error { return writeManifest(w, m) })
+			shown := e.show(m, func(w io.Writer) error { return writeManifest(w, m) })
+			if len(m.Lacks) == 0 {
+				return shown
+			}
+			return errors.Join(shown, backupFailure(backup.IncompleteError("the backup lacks", m.Lacks)),
+				&session.Failure{What: "the backup is not complete", Why: "all that it has can be restored"})
 		},
 	}
 }

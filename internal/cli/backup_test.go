@@ -136,24 +136,3 @@ func TestLimitsOfATopicDoNotRejectItsBackup(t *testing.T) {
 		o.expect(want, state())
 	}
 }
-
-func TestBackupNamesAnOpenTransaction(t *testing.T) {
-	broker := brokertest.Start(t)
-	o := newOperator(t, []*brokertest.Broker{broker})
-	o.run(0, "topic", "create", "orders", "-p", "1")
-	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.DefaultProduceTopic("orders"),
-		kgo.TransactionalID("shop"), kgo.TransactionTimeout(10*time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	if err := client.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	if err := client.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	o.run(0, "produce", "orders", "a", "b")
-	o.expect("orders-0 has an open transaction at offset 0, so the backup may lack the 3 records from there on",
-		o.run(0, "backup", filepath.Join(t.TempDir(), "backup"), "orders"))
-}

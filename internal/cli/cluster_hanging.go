@@ -248,23 +248,14 @@ func (a *admin) findHangingTransactions(ctx context.Context, candidates []hangin
 // endHangingTransaction writes the marker of a hanging transaction. A marker ends whatever its producer has open in the partition, and
 // Kafka has no conditional marker. So the transaction is checked once more just before.
 func (a *admin) endHangingTransaction(ctx context.Context, t hanging.Transaction, commit bool) error {
-	what := fmt.Sprintf("cannot end the transaction of producer %d in %s-%d", t.ProducerID, t.Topic, t.Partition)
-	if still, err := a.findHangingTransactions(ctx, []hanging.Transaction{t}); err != nil {
-		return err
-	} else if len(still) == 0 {
-		return &session.Failure{What: what, Why: "it has changed since it was found", Advice: "Run the command again."}
-	}
-	marker := kmsg.NewWriteTxnMarkersRequestMarker()
-	marker.ProducerID, marker.ProducerEpoch = t.ProducerID, t.ProducerEpoch
-	marker.Committed = commit
-	marker.CoordinatorEpoch = max(t.CoordinatorEpoch, 0) // a higher epoch would fence the real coordinator
-	marker.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: t.Topic, Partitions: []int32{t.Partition}}}
-	resp, err := ops.Request[*kmsg.WriteTxnMarkersResponse](ctx, a.Admin, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}})
+	end := ops.TransactionEnd{Topic: t.Topic, Partition: t.Partition, ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch,
+		CoordinatorEpoch: t.CoordinatorEpoch, Commit: commit}
+	still, err := a.findHangingTransactions(ctx, []hanging.Transaction{t})
 	if err != nil {
-		return session.WrapFailure(err, "%s", what)
+		return err
 	}
-	if len(resp.Markers) != 1 || len(resp.Markers[0].Topics) != 1 || len(resp.Markers[0].Topics[0].Partitions) != 1 {
-		return &session.Failure{What: what, Why: "the broker's response is not about this partition"}
+	if len(still) == 0 {
+		return &session.Failure{What: end.Op(), Why: "it has changed since it was found", Advice: "Run the command again."}
 	}
-	return ops.ResponseError(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
+	return a.EndTransaction(ctx, end)
 }

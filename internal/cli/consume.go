@@ -33,8 +33,7 @@ type consumeFlags struct {
 	proto                   protoFlags
 	query                   search.Query
 	keys, raw               bool
-
-	abortedWarning sync.Once
+	committed, uncommitted  bool
 }
 
 func consumeCommand() *command {
@@ -57,7 +56,14 @@ Times and durations compare by value: "2026-01-31 12:00" (UTC), "2026-01-31T12:0
 elements. Binary data of 2, 4 or 8 bytes is an integer. A missing field is null. A search reports fields that no record
 had, counts the records that it cannot decode or test, and says how to continue if it ends early.
 
-The exit code is 3 if --wait ends before --max records were read.`,
+Only committed records are printed, and an open transaction is waited for: with --exit, for at most --timeout.
+Without --group, -o json prints all records, and marks those that are not committed.
+
+A member of a group with --exit reads its partitions up to the ends that they have at the assignment. If the group's
+next records have been deleted, a member names their offsets, and goes on at the first stored record.
+
+The exit code is 1 if records were left out or could not be tested. It is 3 if --wait ends before --max records were
+read, or before the end.`,
 		complete: []string{"topic"}, flags: c.addFlags, otherOutput: c.setPosition, run: c.run,
 	}
 }
@@ -86,7 +92,8 @@ func (c *consumeFlags) addFlags(f *cmdline.FlagSet) {
 	f.Bool(&c.keys, "keys", 'k', "print the key and a tab before each value")
 	f.Add("key-separator", 'K', "SEP", "print the key and SEP before each value", separator(&c.keySeparator))
 	f.Add("delimiter", 'D', "TEXT", "print TEXT after each value, in place of a newline", separator(&c.delimiter))
-	f.Bool(&o.ReadCommitted, "read-committed", 0, "exclude records of open and aborted transactions; --group with -o json implies it")
+	f.Bool(&c.committed, "read-committed", 0, "print only committed records, and end a partition at its first open transaction")
+	f.Bool(&c.uncommitted, "read-uncommitted", 0, "also print the records of open and aborted transactions")
 	f.Bool(&c.raw, "raw", 0, "do not decode keys and values with their schemas")
 	c.proto.addFlags(f)
 	addRegistryFlag(f, &c.registry)
@@ -193,6 +200,8 @@ func (c *consumeFlags) parse(topics []string) (err error) {
 		return cmdline.Usagef("--group cannot be combined with --partitions, --offset, --since or --tail; --from-beginning works for a new group")
 	case o.Group == "" && c.position == "stored":
 		return cmdline.Usagef("the position stored needs --group")
+	case c.committed && c.uncommitted:
+		return cmdline.Usagef("--read-committed and --read-uncommitted exclude each other")
 	case c.proto.file == "" && c.proto.message != "":
 		return cmdline.Usagef("--message needs --proto-file")
 	case c.proto.file != "" && c.raw:
@@ -205,14 +214,24 @@ func (c *consumeFlags) parse(topics []string) (err error) {
 	return c.parseSearch(hasOwnStart)
 }
 
+// isolation chooses which records of transactions are printed. Without a flag, an aborted record appears only with a mark, for which
+// text has no place. A member of a group that follows new records cannot mark them either, and produce would reject its lines after
+// the group has committed their offsets.
+func (c *consumeFlags) isolation(output string) recordio.Isolation {
+	switch {
+	case c.committed:
+		return recordio.ReadCommitted
+	case c.uncommitted, output == "json" && c.options.Group == "":
+		return recordio.ReadUncommitted
+	}
+	return recordio.AwaitCommitted
+}
+
 func (c *consumeFlags) run(e *env, topics []string) error {
 	if err := c.parse(topics); err != nil {
 		return err
 	}
-	if c.options.Group != "" && e.output == "json" {
-		// A member cannot mark aborted records. produce would reject its lines, after the group has committed their offsets.
-		c.options.ReadCommitted = true
-	}
+	c.options.Isolation = c.isolation(e.output)
 	if c.keys && c.keySeparator == nil {
 		c.keySeparator = new("\t")
 	}
@@ -256,7 +275,6 @@ func (c *consumeFlags) newPrinter(schemas *schemaSource, file *serde.ProtoFile, 
 		if write == nil {
 			return records.AppendJSON(b, r, c.options.PartitionCounts[r.Topic], key, value), schemas.failure()
 		}
-		c.warnOfAborted(schemas.e, r)
 		shown = *r
 		if key.JSON != nil {
 			shown.Key = key.JSON
@@ -267,17 +285,6 @@ func (c *consumeFlags) newPrinter(schemas *schemaSource, file *serde.ProtoFile, 
 		return write(b, &shown), schemas.failure()
 	}
 	return p
-}
-
-// warnOfAborted names one aborted record, because the formats other than JSON have no place for a mark.
-func (c *consumeFlags) warnOfAborted(e *env, r *kgo.Record) {
-	if records.OutcomeOf(r) != records.Aborted || c.options.Quiet {
-		return
-	}
-	c.abortedWarning.Do(func() {
-		fmt.Fprintf(e.Stderr, "barnabas: warning: offset %d of %s-%d belongs to an aborted transaction; "+
-			"-o json marks all such records, and --read-committed leaves them out\n", r.Offset, r.Topic, r.Partition)
-	})
 }
 
 // formatter returns a function that formats a record and appends it to a buffer, or nil for -o json.

@@ -97,7 +97,6 @@ func TestUncommittedRecordsAreMarkedAndCopiedOnlyOnRequest(t *testing.T) {
 	endTransaction(t, bank, kgo.TryCommit)
 	beginTransaction(t, bank, "letters", "open")
 	o.run(0, "produce", "letters", "plain")
-	o.expect("offset 0 of letters-0 belongs to an aborted transaction", o.values("letters"))
 	if line := o.run(0, "consume", "letters", "--from-beginning", "-g", "g", "-n", "1", "--read-committed", "-o", "json"); strings.Contains(line, "transaction") {
 		t.Errorf("a committed record is marked: %s", line)
 	}

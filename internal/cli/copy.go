@@ -35,6 +35,8 @@ Each TOPIC is a name or a pattern such as 'orders*'. Topics are created with the
 record keeps its partition, key, headers and timestamp, and schemas keep their ids. Only committed records are copied.
 All of them are read and checked before the first is written. Offsets start at 0 in the copy; with --groups, consumer
 groups resume there at the same records. A target topic that already has records is rejected, unless --append is given.
+` + retentionDetail + `
+The exit code is 1 if the copy lacks records, because a transaction stays open for --timeout or retention deletes them.
 A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, can skip records in the copy.
   barnabas copy --from prod:9092 --to localhost:9092 'orders*' --since -1d --max 10000`,
 		complete: []string{"topic"},
@@ -55,6 +57,7 @@ A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, ca
 			f.Bool(&c.options.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in the target")
 			f.Bool(&c.options.InClear, "in-clear", 0, "copy an encrypted topic also to an existing one that is not encrypted")
 			f.Int32(&c.replicas, "replication-factor", 0, "N", "replication factor of new topics (default: the target cluster's default)")
+			addRetentionFlags(f, &c.options.Retention)
 			f.Bool(&c.dryRun, "dry-run", 0, "check everything and show what would be copied, but write nothing")
 		},
 		run: func(e *env, args []string) error {
@@ -128,19 +131,22 @@ func (c *copyFlags) run(e *env) error {
 		return backupFailure(err)
 	}
 	e.printWarnings(plan.Warnings)
-	report := plan.Report
+	report, lead := plan.Report, "the copy lacks"
 	if c.dryRun {
+		lead = "the copy would lack"
 		defer fmt.Fprintln(e.Stderr, "nothing was changed: leave out --dry-run to copy")
 	} else {
 		report, err = plan.Execute(e.Ctx)
 		e.printWarnings(report.Warnings)
 	}
-	return errors.Join(e.show(report.Topics, func(w io.Writer) error { return writeCopyReport(w, &report) }), backupFailure(err))
+	shown := e.show(report.Topics, func(w io.Writer) error { return writeCopyReport(w, &report) })
+	return errors.Join(shown, backupFailure(errors.Join(err, backup.IncompleteError(lead, plan.Lacks))))
 }
 
 func writeCopyReport(w io.Writer, r *backup.Report) error {
 	var b strings.Builder
 	writeSchemas(&b, r.Schemas)
+	writeRetention(&b, r.Topics)
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS")
 	for _, topic := range r.Topics {
 		t.addRow(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups))

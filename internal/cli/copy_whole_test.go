@@ -62,6 +62,7 @@ func TestCopyFailsIfTheEndOfAPartitionIsUnknown(t *testing.T) {
 
 // The last offsets before the end have no records for a reader here: the marker of their transaction is behind the end.
 func TestCopyEndsAtAbortedRecords(t *testing.T) {
+	t.Parallel()
 	prod, _ := withRecords(t, "a")
 	var writers []*kgo.Client
 	for _, id := range []string{"aborted", "open"} {
@@ -81,10 +82,10 @@ func TestCopyEndsAtAbortedRecords(t *testing.T) {
 	if err := writers[0].EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
-	code, output := copyRun("copy", "orders", "--from", prod.Address(), "--to", brokertest.Start(t).Address(), "-o", "json")
-	if code != 0 || !strings.Contains(output, `"records": 1`) {
-		t.Errorf("exit code %d: %s", code, output)
-	}
+	o := newOperator(t, []*brokertest.Broker{prod})
+	output := o.run(1, "copy", "orders", "--to", brokertest.Start(t).Address(), "-o", "json", "--timeout", "2s")
+	o.expect(`"records": 1`, output)
+	o.expect("the copy lacks orders-0 from offset 2 on: a transaction is still open there", output)
 }
 
 // Old releases have message sets, no topic ids, and no settings in the response to CreateTopics.

@@ -28,6 +28,7 @@ Without --execute it checks the backup, asks the cluster, and shows what it woul
 An existing topic keeps its settings. It must be empty or begin with the records of the backup, so an interrupted
 restore goes on when it is run again. Offsets start at 0 again, and consumer groups resume at the same records. Schemas
 keep their ids. If you name topics, ACLs, quotas and broker settings are not restored.
+` + retentionDetail + `
 A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, can skip restored records.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
@@ -37,6 +38,7 @@ A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, ca
 			f.Bool(&withACLs, "acls", 0, "create the ACLs of the backup; read them in the dry run first, because a backup is not signed")
 			f.Bool(&o.NoACLs, "no-acls", 0, "leave the ACLs of the backup out")
 			f.Bool(&o.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in this cluster")
+			addRetentionFlags(f, &o.Retention)
 			addRegistryFlag(f, &registry)
 			key.addTo(f, "a file with the key of an encrypted backup")
 		},
@@ -122,6 +124,7 @@ func writeRestoreReport(w io.Writer, r *backup.Report, verb string) error {
 		line("setting: %s=%s", key, r.Settings[key])
 	}
 	writeSchemas(&b, r.Schemas)
+	writeRetention(&b, r.Topics)
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS", "NOTE")
 	var created, records int
 	for _, topic := range r.Topics {

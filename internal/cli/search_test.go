@@ -139,11 +139,12 @@ func TestContinuedSearchFindsWhatAPlainReadFinds(t *testing.T) {
 				t.Fatalf("the topic has %d of %d records", count, written)
 			}
 			for way, tt := range map[string]struct{ got, want []string }{
-				"consume":           {searchInSteps(o, random), all},
-				"consume committed": {searchInSteps(o, random, "--read-committed"), committed},
-				"consume unmarked":  {unmarkedMatches(o), committed},
-				"console, newest":   {searchInPages(t, b, "newest", 3+random.IntN(20)), all},
-				"console, oldest":   {searchInPages(t, b, "oldest", 3+random.IntN(20)), all},
+				"consume":             {searchInSteps(o, random), committed},
+				"consume uncommitted": {searchInSteps(o, random, "--read-uncommitted"), all},
+				"consume committed":   {searchInSteps(o, random, "--read-committed"), committed},
+				"consume unmarked":    {unmarkedMatches(o), committed},
+				"console, newest":     {searchInPages(t, b, "newest", 3+random.IntN(20)), all},
+				"console, oldest":     {searchInPages(t, b, "oldest", 3+random.IntN(20)), all},
 			} {
 				slices.Sort(tt.got)
 				if !slices.Equal(tt.got, tt.want) {

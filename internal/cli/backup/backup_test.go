@@ -58,7 +58,7 @@ func save(t *testing.T, c *Cluster, topics ...string) *os.Root {
 // readAll returns the records of a topic, ordered by partition and offset.
 func readAll(t *testing.T, c *Cluster, topic string) (all []*kgo.Record) {
 	t.Helper()
-	ranges, err := c.stableOffsetRanges(t.Context(), topic, time.Time{})
+	ranges, err := c.stableOffsetRanges(t.Context(), topic)
 	must(t, err)
 	must(t, c.readRecords(t.Context(), ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
 		all = append(all, r)
@@ -249,20 +249,6 @@ func TestSecondOfTwoPlannedRestoresWritesNothing(t *testing.T) {
 	_, err = second.Execute(t.Context())
 	if n := len(readAll(t, target, "orders")); err == nil || n != 1 {
 		t.Errorf("the second restore ended with %v, and the topic has %d records", err, n)
-	}
-}
-
-// The source keeps its records by a setting in its file, which no backup has.
-func TestPlanWarnsOfRecordsThatRetentionDeletesAtOnce(t *testing.T) {
-	source, target := connect(t, brokertest.Start(t, "log.retention.hours=-1")), connect(t, brokertest.Start(t, "log.retention.hours=168"))
-	for name, settings := range map[string]map[string]string{"orders": nil, "kept": {"retention.ms": "-1"}, "compacted": {"cleanup.policy": "compact"}} {
-		create(t, source, name, 1, settings)
-		must(t, source.Client.ProduceSync(t.Context(), &kgo.Record{Topic: name, Key: []byte("k"), Timestamp: time.Now().AddDate(0, -1, 0)}).FirstErr())
-	}
-	plan, err := PlanRestore(t.Context(), target, save(t, source, "*"), RestoreOptions{})
-	must(t, err)
-	if len(plan.Warnings) != 1 || !strings.Contains(plan.Warnings[0], "orders has retention.ms=604800000") {
-		t.Errorf("warnings %q", plan.Warnings)
 	}
 }
 

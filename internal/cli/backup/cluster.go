@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -15,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -107,40 +108,72 @@ func nonInternalTopics(all kadm.TopicDetails) []string {
 	return slices.DeleteFunc(all.Names(), func(name string) bool { return all[name].IsInternal })
 }
 
-// describeTopics returns the named topics with their own settings, and warnings about settings that cannot be read.
-func (c *Cluster) describeTopics(ctx context.Context, all kadm.TopicDetails, names []string) (topics []Topic, warnings []string, err error) {
+// describedTopics is the result of describeTopics.
+type describedTopics struct {
+	topics   []Topic          // by name
+	warnings []string         // about single settings that cannot be read
+	failed   map[string]error // by name: why a topic is not in topics
+}
+
+// err returns the errors of all topics that could not be described.
+func (d *describedTopics) err() error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(d.failed)) {
+		errs = append(errs, d.failed[name])
+	}
+	return errors.Join(errs...)
+}
+
+// describeTopics returns the named topics with their own settings and their retention.
+func (c *Cluster) describeTopics(ctx context.Context, all kadm.TopicDetails, names []string) (result describedTopics, _ error) {
 	if len(names) == 0 {
-		return nil, nil, nil
+		return result, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	described, err := c.admin().DescribeTopicConfigs(ctx, names...)
-	if err != nil {
-		return nil, nil, wrapError(err, "cannot read settings")
+	req := kmsg.NewPtrDescribeConfigsRequest() // kadm's method would drop all topics if one is denied
+	for _, name := range names {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
 	}
-	for _, d := range described {
-		detail := all[d.Name]
-		if err := errors.Join(wrapError(detail.Err, "cannot read topic %s", d.Name),
-			wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s", d.Name)); err != nil {
-			return nil, nil, err
+	resp, err := req.RequestWith(ctx, c.Client)
+	if err != nil {
+		return result, wrapError(err, "cannot read settings")
+	}
+	result.failed = map[string]error{}
+	for _, name := range names {
+		result.failed[name] = &Error{What: "cannot read the settings of " + name, Why: "the response lacks the topic"}
+	}
+	for _, r := range resp.Resources {
+		name, detail := r.ResourceName, all[r.ResourceName]
+		err := cmp.Or(wrapError(detail.Err, "cannot read topic %s", name),
+			wrapBrokerError(kerr.ErrorForCode(r.ErrorCode), *cmp.Or(r.ErrorMessage, new("")), "cannot read the settings of %s", name))
+		if err != nil {
+			result.failed[name] = err
+			continue
 		}
-		t := Topic{Name: d.Name, Partitions: int32(len(detail.Partitions))}
+		delete(result.failed, name)
+		var configs []kadm.Config
+		for _, config := range r.Configs {
+			configs = append(configs, kadm.Config{Key: config.Name, Value: config.Value, Source: config.Source})
+		}
+		t := Topic{Name: name, Partitions: int32(len(detail.Partitions))}
 		for _, p := range detail.Partitions { // a partition that is being reassigned has extra replicas
 			if n := int16(len(p.Replicas)); t.Replicas == 0 || n < t.Replicas {
 				t.Replicas = n
 			}
 		}
 		var hidden []string
-		t.Settings, hidden = portableSettings(d.Configs, kmsg.ConfigSourceDynamicTopicConfig)
-		warnings = append(warnings, hidden...)
+		t.Settings, hidden = portableSettings(configs, kmsg.ConfigSourceDynamicTopicConfig)
+		t.Inherited = inheritedRetention(configs, t.Settings)
+		result.warnings = append(result.warnings, hidden...)
 		// A topic that the cluster's default encrypts must not arrive in clear in another cluster.
-		if slices.ContainsFunc(d.Configs, func(c kadm.Config) bool { return c.Key == metadata.EncryptionKey && metadata.IsTrue(c.MaybeValue()) }) {
+		if slices.ContainsFunc(configs, func(c kadm.Config) bool { return c.Key == metadata.EncryptionKey && metadata.IsTrue(c.MaybeValue()) }) {
 			t.Settings[metadata.EncryptionKey] = "true"
 		}
-		topics = append(topics, t)
+		result.topics = append(result.topics, t)
 	}
-	slices.SortFunc(topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
-	return topics, warnings, nil
+	slices.SortFunc(result.topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
+	return result, nil
 }
 
 // portableSettings returns the settings of one source that have a meaning in another cluster.
@@ -157,88 +190,4 @@ func portableSettings(configs []kadm.Config, source kmsg.ConfigSource) (settings
 		}
 	}
 	return settings, warnings
-}
-
-// listPartitionOffsets lists one offset for each partition of a topic, with a method of the admin client. The index is the partition.
-func (c *Cluster) listPartitionOffsets(ctx context.Context, topic string, list func(context.Context, ...string) (kadm.ListedOffsets, error)) ([]int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	listed, err := list(ctx, topic)
-	if err != nil {
-		return nil, wrapError(err, "cannot list the offsets of %s", topic)
-	}
-	offsets := make([]int64, max(len(listed[topic]), 1))
-	for p := range offsets {
-		o, ok := listed.Lookup(topic, int32(p))
-		if !ok {
-			o.Err = kerr.UnknownTopicOrPartition
-		}
-		if o.Err != nil {
-			return nil, wrapError(o.Err, "cannot read %s-%d", topic, p)
-		}
-		offsets[p] = o.Offset
-	}
-	return offsets, nil
-}
-
-// stableOffsetRanges returns for each partition of a topic the offsets from a time, or from the start if the time is zero, up
-// to the last stable offset. The index is the partition.
-func (c *Cluster) stableOffsetRanges(ctx context.Context, topic string, since time.Time) ([]records.Range, error) {
-	admin := c.admin()
-	first := admin.ListStartOffsets
-	if !since.IsZero() {
-		first = func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-			return admin.ListOffsetsAfterMilli(ctx, since.UnixMilli(), topics...)
-		}
-	}
-	starts, err := c.listPartitionOffsets(ctx, topic, first)
-	if err != nil {
-		return nil, err
-	}
-	ends, err := c.listPartitionOffsets(ctx, topic, admin.ListCommittedOffsets)
-	if err != nil {
-		return nil, err
-	}
-	ranges := make([]records.Range, len(ends))
-	for p, end := range ends {
-		ranges[p] = records.Range{Topic: topic, Partition: int32(p), End: end}
-		if p < len(starts) { // otherwise the partition has just been added
-			ranges[p].Start = starts[p]
-		}
-	}
-	return ranges, nil
-}
-
-// openTransactionWarnings returns a warning for each partition that is read only up to an open transaction. Records of other
-// producers after that offset have been acknowledged, but cannot be read yet.
-func (c *Cluster) openTransactionWarnings(ctx context.Context, topic, result string) (warnings []string, err error) {
-	ends, err := c.listPartitionOffsets(ctx, topic, c.admin().ListEndOffsets)
-	if err != nil {
-		return nil, err
-	}
-	stable, err := c.listPartitionOffsets(ctx, topic, c.admin().ListCommittedOffsets)
-	for p := range min(len(ends), len(stable)) {
-		if stable[p] < ends[p] {
-			warnings = append(warnings, fmt.Sprintf("%s-%d has an open transaction at offset %d, so the %s may lack the %d records from there on",
-				topic, p, stable[p], result, ends[p]-stable[p]))
-		}
-	}
-	return warnings, err
-}
-
-// readRecords passes each record of the ranges to a function; see [records.Read].
-func (c *Cluster) readRecords(ctx context.Context, ranges []records.Range, options records.ReadOptions, each func(*kgo.Record) error) error {
-	options.Timeout = c.Timeout
-	err := records.Read(ctx, c.Client, ranges, options, func(batch []*kgo.Record) error {
-		for _, r := range batch {
-			if err := each(r); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if unread, ok := errors.AsType[*records.ReadError](err); ok {
-		return wrapError(unread.Err, "cannot read %s", unread.Rest())
-	}
-	return err
 }

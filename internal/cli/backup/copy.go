@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -21,10 +22,14 @@ type CopyOptions struct {
 	Replicas  int16     // the replication factor of new topics; -1 for the target's default
 	NoSchemas bool      // neither check nor import schemas
 	InClear   bool      // write the records of encrypted topics also to topics that are not encrypted
+	Retention RetentionOptions
 }
 
 // PlanCopy reads all records that are to be copied, and asks the target whether it would take them. The plan reads
 // them once more, so that they are never on a disk in between.
+//
+// A partition or a group that cannot be read is an error, because nothing is written yet. But a source can always have an open
+// transaction, and retention can overtake either read. The records that these cost are in [Plan.Lacks].
 //
 // The registry's own topic is copied whole, because a part of it would give ids to other schemas.
 func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions) (*Plan, error) {
@@ -43,11 +48,12 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{target: target}
-	var topics []Topic
-	if topics, p.Warnings, err = source.describeTopics(ctx, here.Topics, names); err != nil {
+	described, err := source.describeTopics(ctx, here.Topics, names)
+	if err = cmp.Or(err, described.err()); err != nil {
 		return nil, err
 	}
+	p, topics := &Plan{target: target, retention: options.Retention}, described.topics
+	p.Warnings = described.warnings
 	// The registry's topic is read last, so that it has the schemas of all copied records.
 	if i := slices.Index(names, metadata.SchemasTopic); i >= 0 {
 		topics = slices.Concat(topics[:i], topics[i+1:], topics[i:i+1])
@@ -82,46 +88,44 @@ func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic
 		t.advice = "Delete it there."
 	}
 	if options.Groups {
-		if t.Offsets, err = p.sourceOffsets.read(ctx, source, t.Name); err != nil {
+		t.Offsets, err = p.sourceOffsets.read(ctx, source, t.Name)
+		if err = cmp.Or(err, IncompleteError("the copy would lack", p.sourceOffsets.lacks)); err != nil {
 			return nil, err
 		}
 	}
-	ranges, err := source.stableOffsetRanges(ctx, t.Name, options.Since)
-	if err != nil {
+	ranges, gaps, err := source.committedRanges(ctx, t.Name, options.Since, source.Timeout)
+	if err = cmp.Or(err, checkReadable(gaps, records.ErrOpenTransaction)); err != nil {
 		return nil, err
 	}
-	warnings, err := source.openTransactionWarnings(ctx, t.Name, "copy")
-	if err != nil {
-		return nil, err
-	}
+	p.Lacks = append(p.Lacks, lacksOfGaps(gaps)...)
 	t.Partitions = int32(len(ranges))
-	t.source = topicRecordSource(source, ranges, options.Max)
+	t.source = p.topicRecordSource(source, ranges, options.Max)
 	if err := t.scanSource(ctx); err != nil {
 		return nil, err
 	}
-	p.Warnings = append(p.Warnings, warnings...)
 	if !options.NoSchemas {
 		t.Schemas, err = source.exportSchemas(ctx, t.Name, t.summary.ids.sorted())
 	}
 	return t, err
 }
 
-// topicRecordSource returns the records in the ranges of one topic: the newest ones of each, if newest is not negative.
-func topicRecordSource(source *Cluster, ranges []records.Range, newest int64) recordSource {
-	options := records.ReadOptions{Committed: true, FixedEnd: newest >= 0}
+// topicRecordSource returns the records in the ranges of one topic: the newest ones of each, if newest is not negative. It adds
+// the offsets that retention has deleted to p.Lacks, each of them once.
+func (p *Plan) topicRecordSource(source *Cluster, ranges []records.Range, newest int64) recordSource {
+	for i, r := range ranges {
+		if newest >= 0 {
+			ranges[i].Start = max(r.Start, r.End-newest)
+		}
+	}
 	return func(ctx context.Context, each func(*kgo.Record) error) error {
-		// Retention may have deleted the first records since the ranges were listed.
-		starts, err := source.listPartitionOffsets(ctx, ranges[0].Topic, source.admin().ListStartOffsets)
-		if err != nil {
+		gaps, err := source.readAvailable(ctx, ranges, records.ReadOptions{Committed: true, FixedEnd: newest >= 0}, each)
+		if err = cmp.Or(err, checkReadable(gaps, records.ErrDeleted)); err != nil {
 			return err
 		}
-		for p := range min(len(ranges), len(starts)) {
-			r := &ranges[p]
-			r.Start = max(r.Start, starts[p])
-			if newest >= 0 {
-				r.Start = max(r.Start, r.End-newest)
-			}
+		for _, g := range gaps {
+			ranges[g.Partition].Start = g.End
 		}
-		return source.readRecords(ctx, ranges, options, each)
+		p.Lacks = append(p.Lacks, lacksOfGaps(gaps)...)
+		return nil
 	}
 }

@@ -8,6 +8,9 @@
 // A record keeps its partition, key, value, headers and timestamp, and a schema keeps its id. Offsets begin at 0 again. The committed
 // offsets of groups are translated, so that the groups resume at the same records.
 //
+// A new topic gets the retention that it had in the source. There is no plan if the target would delete records at once; see
+// [RetentionOptions]. A backup or a copy that leaves something out goes on with the rest, and has a [Lack] for it.
+//
 // Results and warnings are values, and errors are of type [Error], possibly joined. The package prints nothing. No type is for
 // concurrent use.
 package backup

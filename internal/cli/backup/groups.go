@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -31,41 +32,45 @@ func (c *Cluster) listGroups(ctx context.Context) (kadm.ListedGroups, error) {
 // would otherwise grow with the product of topics and groups. So it misses a group that has its first offset in a topic later.
 type offsetReader struct {
 	groupsByTopic map[string][]string // nil before the first read
+	lacks         []Lack              // the groups that could not be listed or asked, whose topics are therefore not known
 }
 
 // read returns the present offsets in a topic. Callers read them before the records, so that a group may read a record twice
 // in the target, but never skips one.
-func (r *offsetReader) read(ctx context.Context, source *Cluster, topic string) (_ []Offset, err error) {
+func (r *offsetReader) read(ctx context.Context, source *Cluster, topic string) ([]Offset, error) {
 	if r.groupsByTopic == nil {
-		if r.groupsByTopic, err = source.groupsByTopic(ctx); err != nil {
-			return nil, err
-		}
+		r.findGroups(ctx, source)
 	}
 	offsets, err := source.committedOffsets(ctx, topic, r.groupsByTopic[topic]...)
+	if err == nil {
+		err = source.addEnds(ctx, topic, offsets)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return offsets, source.addEnds(ctx, topic, offsets)
+	return offsets, nil
 }
 
-// groupsByTopic returns the groups that have offsets in each topic.
-func (c *Cluster) groupsByTopic(ctx context.Context) (map[string][]string, error) {
-	groups, err := c.listGroups(ctx)
+// findGroups finds the groups that have offsets in each topic.
+func (r *offsetReader) findGroups(ctx context.Context, source *Cluster) {
+	r.groupsByTopic = map[string][]string{}
+	groups, err := source.listGroups(ctx) // with an error, it has the groups of the brokers that have responded
 	if err != nil {
-		return nil, err
+		r.lacks = append(r.lacks, newLack("", "the offsets of groups that could not be listed", err))
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, source.Timeout)
 	defer cancel()
-	byTopic := map[string][]string{}
-	for group, resp := range c.admin().FetchManyOffsets(ctx, groups.Groups()...) {
+	fetched := source.admin().FetchManyOffsets(ctx, groups.Groups()...)
+	for _, group := range slices.Sorted(maps.Keys(fetched)) {
+		resp := fetched[group]
 		if resp.Err != nil && !errors.Is(resp.Err, kerr.GroupIDNotFound) {
-			return nil, wrapError(resp.Err, "cannot read the offsets of group %s", group)
+			r.lacks = append(r.lacks, newLack("", "the offsets of group "+group, resp.Err))
+			continue
 		}
 		for topic := range resp.Fetched {
-			byTopic[topic] = append(byTopic[topic], group)
+			r.groupsByTopic[topic] = append(r.groupsByTopic[topic], group)
 		}
 	}
-	return byTopic, nil
 }
 
 // groupsOf returns the groups that have these offsets, sorted.

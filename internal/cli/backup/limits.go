@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,7 +13,13 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 )
 
-const maxMessageBytes = "max.message.bytes"
+const (
+	maxMessageBytes = "max.message.bytes"
+	timestampType   = "message.timestamp.type"
+	createTime      = "CreateTime"
+	// noLimit is the raised value of the limits of timestamps. No person would choose it, so it marks a topic that a restore has not finished.
+	noLimit = 1 << 62
+)
 
 // topicLimit is a setting of a topic that can reject records which the source accepted: they are older now, and they may have
 // been compressed then.
@@ -26,11 +31,7 @@ type topicLimit struct {
 }
 
 func (s *sourceSummary) neededLimits(now time.Time) []topicLimit {
-	const (
-		noLimit = 1 << 62
-		// A record gets older while the transfer runs.
-		runTimeMs = 24 * 60 * 60 * 1000
-	)
+	const runTimeMs = 24 * 60 * 60 * 1000 // a record gets older while the transfer runs
 	age := now.UnixMilli() - s.oldest + runTimeMs
 	lead := s.newest - now.UnixMilli()
 	return []topicLimit{
@@ -57,6 +58,12 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 			Advice: "Give the topic a higher value in the target first, or create it with one."}
 	}
 	t.settings[maxMessageBytes] = cmp.Or(t.settings[maxMessageBytes], strconv.Itoa(records.DefaultBatchBytes))
+	// A new topic with LogAppendTime would replace the timestamps. So it has CreateTime while it is written, and no limits of timestamps.
+	// These also tell a later run that CreateTime is not the choice of a user.
+	suspendsAppendTime := !t.exists && t.targetReplacesTimestamps()
+	if suspendsAppendTime {
+		t.raised[timestampType], t.settings[timestampType] = createTime, createTime
+	}
 	for _, l := range t.summary.neededLimits(time.Now()) {
 		value, err := strconv.ParseInt(t.settings[l.key], 10, 64)
 		if err != nil || (l.key != maxMessageBytes && t.targetReplacesTimestamps()) {
@@ -67,8 +74,13 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 			t.settings[l.key] = strconv.FormatInt(value, 10)
 		}
 		switch {
-		case !t.exists && value < l.needed, t.exists && t.onExisting == resumeExisting && value == l.raised:
+		case !t.exists && (value < l.needed || (suspendsAppendTime && l.raised == noLimit)):
 			t.raised[l.key] = strconv.FormatInt(l.raised, 10)
+		case t.exists && t.onExisting == resumeExisting && value == l.raised:
+			t.raised[l.key] = strconv.FormatInt(l.raised, 10)
+			if value == noLimit {
+				t.raised[timestampType] = createTime
+			}
 		case value < l.needed && t.initialReport().Present < t.summary.records:
 			return &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("it has %s=%d in the target, and the records need %d", l.key, value, l.needed),
 				Advice: "Raise the setting for this time, or delete the topic there."}
@@ -77,28 +89,9 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 	return nil
 }
 
-// retentionWarnings warns if the target's retention deletes records as soon as they are written. The source may have kept them
-// by a setting in the files of its brokers. The plan is to set the given defaults for all brokers first.
-func (t *transfer) retentionWarnings(defaults map[string]string, now time.Time) []string {
-	setting := func(key string) string {
-		if t.exists {
-			return t.settings[key]
-		}
-		return cmp.Or(t.Settings[key], defaults["log."+key], t.settings[key])
-	}
-	retentionMs, err := strconv.ParseInt(setting("retention.ms"), 10, 64)
-	deletesByTimestamp := err == nil && retentionMs >= 0 && strings.Contains(setting("cleanup.policy"), "delete") && !t.targetReplacesTimestamps()
-	if !deletesByTimestamp || t.summary.oldest <= 0 || now.UnixMilli()-t.summary.oldest <= retentionMs {
-		return nil
-	}
-	return []string{fmt.Sprintf("%s has retention.ms=%d in the target, which soon deletes its records from before %s; "+
-		"to keep them, give the topic a longer retention.ms there first, or create it with one",
-		t.Name, retentionMs, time.UnixMilli(now.UnixMilli()-retentionMs).UTC().Format(time.RFC3339))}
-}
-
 // targetReplacesTimestamps reports whether the topic in the target replaces the timestamps of records.
 func (t *transfer) targetReplacesTimestamps() bool {
-	return t.settings["message.timestamp.type"] == "LogAppendTime"
+	return t.settings[timestampType] == "LogAppendTime"
 }
 
 // maxBatchBytes returns the size of the largest batch that the topic accepts while it is written.

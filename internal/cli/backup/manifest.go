@@ -22,8 +22,9 @@ import (
 const (
 	// manifestName is the file that describes a backup. It is written last, so a backup without it is incomplete.
 	manifestName = "backup.json"
-	// manifestVersion is the version of the format. Version 1 had no schemas and no metadata of offsets.
-	manifestVersion = 2
+	// manifestVersion is the version of the format. Version 1 had no schemas and no metadata of offsets, and version 2 had no inherited
+	// settings and no lacks. The number 3 is sealedVersion: the encrypted form, which can hold a manifest of any version.
+	manifestVersion = 4
 )
 
 // Manifest is the content of a backup, except for the records. Its checksums detect damage. They detect forgery only if
@@ -34,6 +35,7 @@ type Manifest struct {
 	Time    time.Time `json:"time"`
 	ClusterConfig
 	Topics []Topic `json:"topics"`
+	Lacks  []Lack  `json:"lacks,omitempty"` // empty if the backup is complete
 	// OperatorKey is the id of the key that opens the backup. It is empty if the backup is not encrypted.
 	OperatorKey string `json:"operatorKey,omitempty"`
 
@@ -46,6 +48,8 @@ type Topic struct {
 	Partitions int32             `json:"partitions"`
 	Replicas   int16             `json:"replicas"`
 	Settings   map[string]string `json:"settings"` // only those that are set for the topic itself
+	// Inherited has the settings of retention that the topic has from its brokers. It is nil in versions 1 and 2.
+	Inherited map[string]string `json:"inherited,omitempty"`
 	// File names the gzip file with one [savedRecord] on each line. It is empty if the records were not saved.
 	File    string   `json:"file,omitempty"`
 	SHA256  string   `json:"sha256,omitempty"`
@@ -80,7 +84,7 @@ func readManifest(dir *os.Root, ring keys.Ring) (*Manifest, error) {
 
 func (m *Manifest) validate() error {
 	if m.Version < 1 || m.Version > manifestVersion {
-		return fmt.Errorf("its version is %d, and this program reads 1 to %d", m.Version, sealedVersion)
+		return fmt.Errorf("its version is %d, and this program reads 1 to %d", m.Version, manifestVersion)
 	}
 	seen := map[string]bool{}
 	for _, t := range m.Topics {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -10,7 +11,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -92,23 +92,21 @@ func (m *Merge) Save(ctx context.Context, takenID, deletedID string, ends []int6
 	if m.HasBegun() && m.TakenID != takenID {
 		return &Error{What: what, Why: m.dir + " has an unfinished merge of another topic", Advice: "Name another directory, and finish that merge afterwards."}
 	}
-	topics, _, err := m.cluster.describeTopics(ctx, nil, []string{m.topic})
-	if err != nil {
+	described, err := m.cluster.describeTopics(ctx, nil, []string{m.topic})
+	if err = cmp.Or(err, described.err()); err != nil {
 		return err
 	}
-	if topics[0].isEncrypted() && m.ring == nil {
+	live := described.topics[0]
+	if live.isEncrypted() && m.ring == nil {
 		return &Error{What: what + " in clear", Why: "the topic is encrypted", Advice: "Name a key with --key-file."}
 	}
-	open, err := m.cluster.openTransactionWarnings(ctx, m.topic, "merge")
-	if err != nil {
+	ranges, gaps, err := m.cluster.committedRanges(ctx, m.topic, time.Time{}, 0)
+	if err = cmp.Or(err, checkReadable(gaps, records.ErrOpenTransaction)); err != nil {
 		return err
 	}
-	if len(open) > 0 {
-		return &Error{What: what, Why: open[0], Advice: "Wait until it has ended or timed out."}
-	}
-	ranges, err := m.cluster.stableOffsetRanges(ctx, m.topic, time.Time{})
-	if err != nil {
-		return err
+	if len(gaps) > 0 {
+		return &Error{What: what, Why: fmt.Sprintf("%s-%d has an open transaction at offset %d", m.topic, gaps[0].Partition, gaps[0].Start),
+			Advice: "Wait until it has ended or timed out."}
 	}
 	if !m.HasBegun() {
 		m.TakenID, m.DeletedID, m.From = takenID, deletedID, ends
@@ -116,7 +114,7 @@ func (m *Merge) Save(ctx context.Context, takenID, deletedID string, ends []int6
 	// The settings are those of a topic that is restored from the saved records.
 	m.Saved = Topic{Name: m.topic, Partitions: int32(len(ranges)), Replicas: -1, File: recordsName, Settings: map[string]string{"retention.ms": "-1"}}
 	for _, key := range metadata.ProtectiveKeys(metadata.TopicResource) {
-		if metadata.IsTrue(topics[0].Settings[key]) {
+		if metadata.IsTrue(live.Settings[key]) {
 			m.Saved.Settings[key] = "true"
 		}
 	}
@@ -137,7 +135,8 @@ func (m *Merge) writeFiles(ctx context.Context, ranges []records.Range) error {
 	}
 	_ = os.Remove(m.inFolder(recordsName)) // of an earlier attempt; if it stays, the next step fails
 	s := &saver{source: m.cluster, dir: m.inFolder("")}
-	if err := s.saveRecords(ctx, &m.Saved, m.cipher, ranges, new(schemaIDs)); err != nil {
+	gaps, err := s.saveRecords(ctx, &m.Saved, m.cipher, ranges, new(schemaIDs))
+	if err = cmp.Or(err, checkReadable(gaps, nil)); err != nil {
 		return err
 	}
 	if err := platform.SyncDir(s.dir); err != nil {
@@ -252,8 +251,7 @@ func checkKeepsAll(ctx context.Context, t *transfer) error {
 			Advice: fmt.Sprintf("Change it, for example with %s.", suggest.Command("barnabas topic alter %s -c %s=%v", t.Name, setting, value))}
 	}
 	exceeds := func(setting string, value int64) bool {
-		limit, err := strconv.ParseInt(t.settings[setting], 10, 64)
-		return err == nil && limit >= 0 && value > limit
+		return t.limit(setting) >= 0 && value > t.limit(setting)
 	}
 	if t.losesEncryption() {
 		return reject(metadata.EncryptionKey, "store the records in clear", true)

@@ -16,13 +16,17 @@ func (c *Cluster) addEnds(ctx context.Context, topic string, offsets []Offset) e
 	if !slices.ContainsFunc(offsets, func(o Offset) bool { return o.Metadata != "" }) {
 		return nil
 	}
-	ends, err := c.listPartitionOffsets(ctx, topic, c.admin().ListEndOffsets)
+	ends, err := c.listOffsets(ctx, topic, c.admin().ListEndOffsets)
 	if err != nil {
 		return err
 	}
 	for i, o := range offsets {
-		if o.Metadata != "" && int(o.Partition) < len(ends) {
-			offsets[i].End = ends[o.Partition]
+		switch {
+		case o.Metadata == "" || int(o.Partition) >= len(ends):
+		case ends[o.Partition].Err == nil:
+			offsets[i].End = ends[o.Partition].Offset
+		case mayNameOffsets(o.Metadata): // without the end, nothing could show that it keeps its meaning
+			offsets[i].Metadata = ""
 		}
 	}
 	return nil

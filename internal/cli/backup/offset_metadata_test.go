@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -59,6 +60,7 @@ func TestMetadataOfOffsetGoesWhenRecordsGetOtherOffsets(t *testing.T) {
 	must(t, writer.Client.BeginTransaction())
 	produce(writer, "open-end")
 
+	source.Timeout = time.Second // so long is the open transaction waited for
 	copyWith := func(options CopyOptions) func(*Cluster) (*Plan, error) {
 		return func(target *Cluster) (*Plan, error) {
 			options.Topics, options.Groups, options.Replicas = topics, true, -1

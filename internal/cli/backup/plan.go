@@ -34,6 +34,8 @@ type TopicReport struct {
 	Records     int64  `json:"records"`           // after Execute, only those that the target has acknowledged
 	Present     int64  `json:"present,omitempty"` // records that an earlier restore has written; not in Records
 	Groups      int    `json:"groups"`            // groups whose offsets are set
+	// Retention has the settings that a new topic gets beside its own from the source, so that it keeps its records as long.
+	Retention map[string]string `json:"retention,omitempty"`
 
 	heldGroups            []string // see holdAtUnreadRecords
 	groupsWithoutMetadata []string // see mayNameOffsets
@@ -42,7 +44,10 @@ type TopicReport struct {
 // Plan is a restore or a copy that has passed its checks. Its Report says what [Plan.Execute] is to do.
 type Plan struct {
 	Report
+	// Lacks has the records of the source that a copy leaves out. Execute can add more.
+	Lacks     []Lack
 	target    *Cluster
+	retention RetentionOptions
 	transfers []*transfer
 	// checksSchemasLate is set if the first transfer is the registry's own topic. That should bring all schemas with their
 	// ids, so those that the registry lacks are looked for only afterwards.
@@ -63,8 +68,9 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 	}
 	p.Topics = []TopicReport{}
 	listGroups := sync.OnceValues(func() (kadm.ListedGroups, error) { return p.target.listGroups(ctx) })
+	var losses []error // of all topics, because one flag often has to suit them all
 	for _, t := range transfers {
-		if err := t.checkTargetAccepts(ctx, p.target, there.Topics[t.Name], p.Settings, listGroups); err != nil {
+		if err := t.checkTargetAccepts(ctx, p.target, there.Topics[t.Name], p.Settings, p.retention.MinMs, listGroups); err != nil {
 			return err
 		}
 		switch {
@@ -81,7 +87,15 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 		if t.losesEncryption() {
 			p.Warnings = append(p.Warnings, t.Name+" is encrypted in the source and not in the target, where its records will be in clear")
 		}
-		p.Warnings = append(p.Warnings, t.retentionWarnings(p.Settings, time.Now())...)
+		lost, err := t.findLoss(ctx, time.Now())
+		switch {
+		case err != nil:
+			return err
+		case lost != nil && p.retention.AcceptLoss:
+			p.Warnings = append(p.Warnings, t.Name+": "+t.lossError(lost, time.Now()).Why)
+		case lost != nil:
+			losses = append(losses, t.lossError(lost, time.Now()))
+		}
 		report := t.initialReport()
 		report.Created = !t.exists
 		report.Records = t.summary.records - report.Present
@@ -89,7 +103,7 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 		p.Topics = append(p.Topics, report)
 	}
 	p.transfers = transfers
-	return nil
+	return errors.Join(losses...)
 }
 
 func (p *Plan) addSchemas(ctx context.Context, t *transfer) error {

@@ -18,6 +18,7 @@ type RestoreOptions struct {
 	NoSchemas bool      // neither check nor import schemas
 	NoACLs    bool      // leave the ACLs out
 	Keys      keys.Ring // the operator's; nil unless the backup is encrypted
+	Retention RetentionOptions
 }
 
 // PlanRestore checks all of a backup that is to be restored, and asks the target whether it would take it. The directory
@@ -34,7 +35,8 @@ func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options Res
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{target: target}
+	p := &Plan{target: target, retention: options.Retention}
+	p.Warnings = lackWarnings(m.Lacks, topics, len(options.Topics) == 0)
 	var transfers []*transfer
 	for _, saved := range topics {
 		t := &transfer{Topic: saved, onExisting: resumeExisting, advice: "Restore it under another name with --as, or delete the topic first."}
@@ -89,6 +91,16 @@ func topicsToRestore(m *Manifest, options RestoreOptions) ([]Topic, error) {
 		return nil, &Error{What: "cannot restore as " + options.As, Why: "the cluster manages the topic of that name"}
 	}
 	return topics, nil
+}
+
+// lackWarnings repeats what the backup of some topics, or of all, has lacked since it was made.
+func lackWarnings(lacks []Lack, topics []Topic, isWhole bool) (warnings []string) {
+	for _, l := range lacks {
+		if isWhole || l.Topic == "" || slices.ContainsFunc(topics, func(t Topic) bool { return t.Name == l.Topic }) {
+			warnings = append(warnings, "the backup lacks "+l.What+": "+l.Why)
+		}
+	}
+	return warnings
 }
 
 func (t *transfer) rename(name string) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -21,7 +20,7 @@ import (
 // An interrupted restore leaves no note: the topic itself says how far it came. A restore writes the n-th record of a
 // partition at offset n, so the target is compared with the source, record by record.
 func (t *transfer) findResumePoint(ctx context.Context, target *Cluster, ends []int64) error {
-	ranges, err := target.stableOffsetRanges(ctx, t.Name, time.Time{})
+	ranges, err := target.stableOffsetRanges(ctx, t.Name)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"compress/gzip"
 	"context"
 	"crypto/sha256"
@@ -9,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,10 +38,12 @@ type saver struct {
 	options  SaveOptions
 	offsets  offsetReader
 	warnings []string
+	lacks    []Lack
+	outage   error // why no further topic is tried
 }
 
 // Save writes a backup to a directory that is new or empty, and syncs it. The backup has all topics with their settings, and
-// the [ClusterConfig]. The warnings say what it lacks.
+// the [ClusterConfig]. What cannot be read of a topic or a group is no error: the rest is saved, and [Manifest.Lacks] names it.
 func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions) (_ *Manifest, warnings []string, err error) {
 	if files, _ := os.ReadDir(dir); len(files) > 0 {
 		return nil, nil, &Error{What: "cannot write a backup to " + dir, Why: "it is not empty"}
@@ -69,10 +73,12 @@ func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions)
 		i := slices.IndexFunc(m.Topics, func(t Topic) bool { return t.Name == name })
 		// The number keeps names apart that differ only in case, for file systems that ignore case.
 		m.Topics[i].File = fmt.Sprintf("%d-%.100s%s", i, name, suffix)
-		if err := s.saveTopic(ctx, &m.Topics[i], m.cipher); err != nil {
+		err := s.saveTopic(ctx, &m.Topics[i], m.cipher)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, nil, err
 		}
 	}
+	m.Lacks = append(s.lacks, s.offsets.lacks...)
 	err = writeSynced(filepath.Join(dir, manifestName), func(w io.Writer) error {
 		content, err := json.MarshalIndent(m, "", " ")
 		if err == nil && m.cipher != nil {
@@ -100,51 +106,88 @@ func (s *saver) manifestWithoutRecords(ctx context.Context) (m *Manifest, chosen
 		return nil, nil, err
 	}
 	m = &Manifest{Version: manifestVersion, Cluster: all.Cluster, Time: time.Now().UTC().Truncate(time.Second)}
-	if m.Topics, s.warnings, err = s.source.describeTopics(ctx, all.Topics, names); err != nil {
+	described, err := s.source.describeTopics(ctx, all.Topics, names)
+	if err != nil {
 		return nil, nil, err
 	}
-	warnings, err := m.ClusterConfig.read(ctx, s.source)
-	s.warnings = append(s.warnings, warnings...)
+	m.Topics = described.topics
+	// Without its settings a topic may be encrypted, so its records are left out too.
+	for _, name := range slices.Sorted(maps.Keys(described.failed)) {
+		s.lacks = append(s.lacks, newLack(name, "the topic "+name, described.failed[name]))
+	}
+	chosen = slices.DeleteFunc(chosen, func(name string) bool { return described.failed[name] != nil })
+	hasAuthorizer, warnings, err := m.ClusterConfig.read(ctx, s.source)
+	s.warnings = append(described.warnings, warnings...)
+	if err == nil && hasAuthorizer {
+		err = s.noteHiddenTopics(ctx, m.ACLs)
+	}
 	return m, chosen, err
 }
 
-// saveTopic writes the file of a topic, and fills in what the manifest says about its records.
-func (s *saver) saveTopic(ctx context.Context, t *Topic, c *keys.Cipher) (err error) {
-	if t.Offsets, err = s.offsets.read(ctx, s.source, t.Name); err != nil {
-		return err
+// noteHiddenTopics adds a lack if the user may not see all topics that it has asked for. Without any, it has asked for all definitions.
+func (s *saver) noteHiddenTopics(ctx context.Context, acls []ACL) error {
+	patterns := s.options.Topics
+	if len(patterns) == 0 {
+		patterns = []string{"*"}
 	}
-	ranges, err := s.source.stableOffsetRanges(ctx, t.Name, time.Time{})
+	for _, pattern := range patterns {
+		lacks, err := s.source.hiddenTopics(ctx, pattern, acls)
+		if err != nil {
+			return err
+		}
+		s.lacks = append(s.lacks, lacks...)
+	}
+	return nil
+}
+
+// saveTopic writes the file of a topic, and fills in what the manifest says about its records. What the cluster does not deliver
+// becomes a lack. The error is that of the file, or of ctx.
+func (s *saver) saveTopic(ctx context.Context, t *Topic, c *keys.Cipher) error {
+	ranges, gaps, err := s.prepareTopic(ctx, t)
 	if err != nil {
-		return err
+		t.File, t.Offsets = "", nil
+		s.lacks = append(s.lacks, newLack(t.Name, "the records of "+t.Name, err))
+		return nil
 	}
-	t.Partitions = int32(len(ranges))
-	warnings, err := s.source.openTransactionWarnings(ctx, t.Name, "backup")
-	if err != nil {
-		return err
-	}
-	s.warnings = append(s.warnings, warnings...)
+	t.Partitions = max(t.Partitions, int32(len(ranges)))
 	var ids schemaIDs
-	err = s.saveRecords(ctx, t, c, ranges, &ids)
+	unread, err := s.saveRecords(ctx, t, c, ranges, &ids)
+	s.lacks = append(s.lacks, lacksOfGaps(append(unread, gaps...))...)
 	if err != nil || s.options.NoSchemas {
 		return err
 	}
 	if t.Schemas, err = s.source.exportSchemas(ctx, t.Name, ids.sorted()); err != nil {
-		return err
-	}
-	if lacking := idsWithoutSchema(ids.sorted(), t.Schemas); len(lacking) > 0 {
+		s.lacks = append(s.lacks, newLack(t.Name, "the schemas of "+t.Name, err))
+	} else if lacking := idsWithoutSchema(ids.sorted(), t.Schemas); len(lacking) > 0 {
 		s.warnings = append(s.warnings, lackingSchemaWarning(t.Name, lacking[0]))
 	}
 	return nil
 }
 
-// saveRecords writes the committed records of ranges to the file of a topic, and notes their number, checksum and schemas.
-func (s *saver) saveRecords(ctx context.Context, t *Topic, c *keys.Cipher, ranges []records.Range, ids *schemaIDs) error {
+// prepareTopic reads the offsets of groups into t, and then finds the ranges to save.
+func (s *saver) prepareTopic(ctx context.Context, t *Topic) (ranges []records.Range, gaps []records.Gap, err error) {
+	if s.outage != nil {
+		return nil, nil, s.outage
+	}
+	if t.Offsets, err = s.offsets.read(ctx, s.source, t.Name); err != nil {
+		s.lacks = append(s.lacks, newLack(t.Name, "the offsets of groups in "+t.Name, err))
+	}
+	if ranges, gaps, err = s.source.committedRanges(ctx, t.Name, time.Time{}, s.source.Timeout); err != nil {
+		// If the whole cluster is gone, each further topic would wait for its own timeouts before the saved ones became usable.
+		_, s.outage = s.source.metadata(ctx)
+	}
+	return ranges, gaps, err
+}
+
+// saveRecords writes the committed records of ranges to the file of a topic, and notes their number, checksum and schemas. It returns
+// the offsets that it could not read.
+func (s *saver) saveRecords(ctx context.Context, t *Topic, c *keys.Cipher, ranges []records.Range, ids *schemaIDs) (gaps []records.Gap, _ error) {
 	sum := sha256.New()
-	err := writeSynced(filepath.Join(s.dir, t.File), func(w io.Writer) error {
+	err := writeSynced(filepath.Join(s.dir, t.File), func(w io.Writer) (err error) {
 		file := newFileWriter(io.MultiWriter(w, sum), c, t.File)
 		compressed, _ := gzip.NewWriterLevel(file, gzip.BestSpeed) // cannot fail: the level is valid
 		encoder := json.NewEncoder(compressed)
-		err := s.source.readRecords(ctx, ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
+		gaps, err = s.source.readAvailable(ctx, ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
 			t.Records++
 			ids.add(r)
 			return encoder.Encode(savedRecord{JSON: records.NewJSON(r), Codec: r.Attrs.CompressionType()})
@@ -158,7 +201,7 @@ func (s *saver) saveRecords(ctx context.Context, t *Topic, c *keys.Cipher, range
 		return file.Flush()
 	})
 	t.SHA256 = hex.EncodeToString(sum.Sum(nil))
-	return err
+	return gaps, err
 }
 
 // writeSynced creates a file that only its owner can read, and syncs it to disk. On error it removes the file.

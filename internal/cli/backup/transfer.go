@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -34,18 +35,21 @@ type transfer struct {
 	summary sourceSummary // set by scanSource
 
 	// Set by check.
-	exists   bool
-	settings map[string]string // the settings in force in the target, defaults included
-	raised   map[string]string // see raiseLimits
-	present  map[int32]int64   // by partition: how many of the source's records the target has
+	exists    bool
+	settings  map[string]string // the settings in force in the target, defaults included
+	retention map[string]string // see retentionForNewTopic
+	raised    map[string]string // see raiseLimits
+	present   map[int32]int64   // by partition: how many of the source's records the target has
 }
 
 // sourceSummary is what the checks need to know about the records of a source.
 type sourceSummary struct {
 	records        int64
 	byPartition    map[int32]int64
-	batchBytes     int   // of the largest record; see records.BatchBytes
-	oldest, newest int64 // timestamps in milliseconds
+	bytes          map[int32]int64 // by partition; see storedBytes
+	batchBytes     int             // of the largest record; see records.BatchBytes
+	oldest, newest int64           // timestamps in milliseconds
+	oldestStamped  int64           // like oldest, but without the records that have no timestamp; math.MaxInt64 if that leaves none
 	hasNullKey     bool
 	ids            schemaIDs
 	codecs         codecBytes
@@ -54,7 +58,7 @@ type sourceSummary struct {
 // scanSource reads all records of the source once.
 func (t *transfer) scanSource(ctx context.Context) error {
 	s := &t.summary
-	s.byPartition = map[int32]int64{}
+	s.byPartition, s.bytes, s.oldestStamped = map[int32]int64{}, map[int32]int64{}, math.MaxInt64
 	return t.source(ctx, func(r *kgo.Record) error {
 		ms := r.Timestamp.UnixMilli()
 		if s.records == 0 {
@@ -64,6 +68,10 @@ func (t *transfer) scanSource(ctx context.Context) error {
 		s.byPartition[r.Partition]++
 		s.batchBytes = max(s.batchBytes, records.BatchBytes(r))
 		s.oldest = min(s.oldest, ms)
+		if ms >= 0 {
+			s.oldestStamped = min(s.oldestStamped, ms)
+		}
+		s.bytes[r.Partition] += storedBytes(r)
 		s.newest = max(s.newest, ms)
 		s.hasNullKey = s.hasNullKey || r.Key == nil
 		s.ids.add(r)
@@ -79,11 +87,11 @@ func (t *transfer) cannotWriteError(why string) error {
 // checkTargetAccepts returns an error if the target would not take the topic, its records or its offsets. The argument there is the zero
 // value if the target lacks the topic. The plan is to set the given defaults for all brokers first.
 func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, there kadm.TopicDetail, defaults map[string]string,
-	listGroups func() (kadm.ListedGroups, error)) (err error) {
+	minRetentionMs int64, listGroups func() (kadm.ListedGroups, error)) (err error) {
 	t.exists = there.Topic != ""
 	switch {
 	case !t.exists:
-		t.settings, err = target.createTopic(ctx, &t.Topic, nil, true)
+		err = t.planNewTopic(ctx, target, defaults, minRetentionMs)
 	case t.source == nil:
 		return nil
 	case len(there.Partitions) != int(t.Partitions):
@@ -118,7 +126,7 @@ func (t *transfer) losesEncryption() bool {
 }
 
 func (t *transfer) isCompacted() bool {
-	return strings.Contains(t.settings["cleanup.policy"], "compact")
+	return strings.Contains(t.settings[cleanupPolicy], "compact")
 }
 
 func (t *transfer) checkExistingRecords(ctx context.Context, target *Cluster) error {
@@ -138,7 +146,7 @@ func (t *transfer) checkExistingRecords(ctx context.Context, target *Cluster) er
 
 // initialReport returns the report of a transfer that has done nothing yet.
 func (t *transfer) initialReport() TopicReport {
-	report := TopicReport{Topic: t.Name, Partitions: t.Partitions, WithRecords: t.source != nil}
+	report := TopicReport{Topic: t.Name, Partitions: t.Partitions, WithRecords: t.source != nil, Retention: t.retention}
 	for _, n := range t.present {
 		report.Present += n
 	}
@@ -149,7 +157,9 @@ func (t *transfer) initialReport() TopicReport {
 func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicReport, isInterleaved bool, err error) {
 	report = t.initialReport()
 	if !t.exists {
-		if _, err := target.createTopic(ctx, &t.Topic, t.raised, false); err != nil {
+		replaced := maps.Clone(t.retention)
+		maps.Copy(replaced, t.raised)
+		if _, err := target.createTopic(ctx, &t.Topic, replaced, false); err != nil {
 			return report, false, err
 		}
 		report.Created = true

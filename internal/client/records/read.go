@@ -36,7 +36,7 @@ type Range struct {
 
 // ReadOptions are the options of [Read].
 type ReadOptions struct {
-	Committed bool          // leave out the records of aborted transactions; no range may end above the last stable offset
+	Committed bool          // leave out the records of aborted transactions, and wait at those of open ones
 	FixedEnd  bool          // never read beyond the end of a range, although keys of a compacted topic may then be missing
 	Timeout   time.Duration // fail after this time without progress in any partition
 
@@ -46,6 +46,7 @@ type ReadOptions struct {
 	// MarksAborted finds the [Outcome] of records without Committed too. A broker names aborted transactions only to a fetch
 	// of committed records. So from the first transactional batch on, each fetch is one, and a second fetch reads what that
 	// has withheld above the last stable offset. Not before, because such a fetch can be far slower in remote storage.
+	// With Committed, it only delays those fetches in the same way.
 	MarksAborted bool
 }
 
@@ -79,13 +80,10 @@ func (e *ReadError) Error() string { return fmt.Sprintf("cannot read %s: %v", e.
 
 func (e *ReadError) Unwrap() error { return e.Err }
 
-// ErrHeldBack says that a leader has responded without records, offsets or an error. Barnabas does so while it waits for a repair or a
-// download.
-var ErrHeldBack = errors.New("its leader holds the records back, because they are damaged or have not come from the object store")
-
 var (
-	errTruncated = errors.New("the partition has lost records that were read already, by an unclean election")
-	errRemote    = errors.New("the broker has not got the records from its remote storage in time")
+	errTruncated  = errors.New("the partition has lost records that were read already, by an unclean election")
+	errRemote     = errors.New("the broker has not got the records from its remote storage in time")
+	errNoProgress = errors.New("no partition has advanced in time")
 )
 
 // Read passes the records of the ranges to each, in order within a partition, without control records. It returns nil only
@@ -118,6 +116,17 @@ func Read(ctx context.Context, client *kgo.Client, ranges []Range, options ReadO
 // ReadChunks is [Read] for a caller that decodes the batches itself. each gets the chunks of one round of fetches, and may keep them.
 func ReadChunks(ctx context.Context, cluster Cluster, ranges []Range, options ReadOptions, each func([]Chunk) error) error {
 	r := newReader(cluster, ranges, options)
+	err := r.run(ctx, each)
+	if errors.Is(err, errNoProgress) {
+		c := r.unread[max(0, slices.IndexFunc(r.unread, func(c *cursor) bool { return IsStall(c.err) }))]
+		return c.failure(cmp.Or(c.err, context.DeadlineExceeded))
+	}
+	return err
+}
+
+// run fetches until all is read, or until an error. After errNoProgress, each unread cursor has its own reason.
+func (r *reader) run(ctx context.Context, each func([]Chunk) error) error {
+	options := r.options
 	for progressed := time.Now(); len(r.unread) > 0; {
 		r.chunks = nil
 		moved, err := r.fetchOnce(ctx)
@@ -136,21 +145,12 @@ func ReadChunks(ctx context.Context, cluster Cluster, ranges []Range, options Re
 		case options.NoRetries && r.unread[0].err != nil && !errors.Is(r.unread[0].err, errRemote) && !errors.Is(r.unread[0].err, ErrHeldBack):
 			return r.unread[0].failure(r.unread[0].err)
 		case time.Since(progressed) >= options.Timeout:
-			return cmp.Or(r.stall(), r.unread[0].failure(cmp.Or(r.unread[0].err, context.DeadlineExceeded)))
+			return errNoProgress
 		case r.nextRound() == r.round || r.round == unstableRound:
 			time.Sleep(retryPause)
 		}
 	}
 	return nil
-}
-
-// FindStall fetches once from the start of each range. It returns a [ReadError] if a leader holds the records back or cannot read its
-// disk, and otherwise nil.
-func FindStall(ctx context.Context, cluster Cluster, ranges []Range, timeout time.Duration) error {
-	r := newReader(cluster, ranges, ReadOptions{Timeout: timeout, FixedEnd: true})
-	r.maxWait = 0
-	_, _ = r.fetchOnce(ctx) // other errors are no stall, and the caller's own reads get them too
-	return r.stall()
 }
 
 // cursor is the unread part of a range: Start is the next offset to fetch.
@@ -202,16 +202,6 @@ func newReader(cluster Cluster, ranges []Range, options ReadOptions) *reader {
 	return r
 }
 
-// stall returns the error of the first partition whose leader runs but does not send the records, or nil.
-func (r *reader) stall() error {
-	for _, c := range r.unread {
-		if errors.Is(c.err, ErrHeldBack) || errors.Is(c.err, kerr.KafkaStorageError) {
-			return c.failure(c.err)
-		}
-	}
-	return nil
-}
-
 // roundKind says what the fetches of one round ask for.
 type roundKind int
 
@@ -225,7 +215,7 @@ func (r *reader) nextRound() roundKind {
 	switch {
 	case slices.ContainsFunc(r.unread, func(c *cursor) bool { return c.isUnstable }):
 		return unstableRound
-	case r.options.Committed || r.hasTransactions:
+	case r.hasTransactions || (r.options.Committed && !r.options.MarksAborted):
 		return stableRound
 	}
 	return plainRound
@@ -392,6 +382,8 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		case resp.Version >= 11 && p.PreferredReadReplica >= 0: // no sign of an empty range; the leader serves the next fetch
 		case p.HighWatermark < 0:
 			c.err = ErrHeldBack
+		case r.options.Committed && isBehindOpenTransaction(c.Start, p):
+			c.err = ErrOpenTransaction
 		case r.endsAboveStable(c, p):
 			c.isUnstable = c.Start >= p.LastStableOffset || !mayWithhold
 		case !mayWithhold && r.readableEnd(p) >= c.End: // the high watermark of a new leader can still be lower
@@ -404,6 +396,11 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		moved = moved || c.hasAdvanced
 	}
 	return moved, nil
+}
+
+// isBehindOpenTransaction reports whether a partition has records from an offset on that a fetch of committed records cannot get yet.
+func isBehindOpenTransaction(offset int64, p *kmsg.FetchResponseTopicPartition) bool {
+	return 0 <= p.LastStableOffset && p.LastStableOffset <= offset && offset < p.HighWatermark
 }
 
 // endsAboveStable reports whether a range has wanted records that the fetches of this round cannot get.

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -34,7 +33,7 @@ type ConsumeOptions struct {
 	Max           int64 // stop after this many records; -1 for no limit
 	Exit          bool  // stop at the end of the partitions
 	Wait          time.Duration
-	ReadCommitted bool
+	Isolation     Isolation
 	UntilOffset   int64           // the end of each partition's range, or search.NoEnd
 	Continue      []records.Range // if set, these are read in place of the ranges that the other options give
 	Quiet         bool
@@ -44,8 +43,18 @@ type ConsumeOptions struct {
 	PartitionCounts map[string]int32 // Consume fills it before the first record
 }
 
-// endedWait is how long a member of a group waits without receiving a record before --exit ends it.
-const endedWait = time.Second
+// Isolation says what a consumer does with the records of transactions.
+type Isolation int
+
+const (
+	// ReadUncommitted prints all records, also those of open and aborted transactions.
+	ReadUncommitted Isolation = iota
+	// ReadCommitted prints only committed records. A partition ends at its first open transaction.
+	ReadCommitted
+	// AwaitCommitted prints only committed records too, but a partition has its real end. So an open transaction is waited for, and
+	// is an error if it lasts too long.
+	AwaitCommitted
+)
 
 // consumer is one run of consume.
 type consumer struct {
@@ -55,7 +64,7 @@ type consumer struct {
 	printer *search.Printer
 	out     *bufio.Writer
 
-	ranges   []records.Range // what is still to be read; nil in a group
+	ranges   []records.Range // what is still to be read; nil in a group without --exit
 	leftOut  []string        // the partitions that have no range, because their offsets are not known
 	rangeOf  map[protocol.TopicPartition]*records.Range
 	counts   search.Counts
@@ -65,10 +74,11 @@ type consumer struct {
 	read     int64
 	unread   []error // errors of the partitions that cannot be read
 
-	positions positions
+	positions   *positions
+	isKafkaTool bool // the run takes silence for the end, and passes deleted offsets without a word, as Java's consumer does
 }
 
-// findRanges fills c.ranges with what the partitions have now. In a consumer group the client library chooses the offsets, so it
+// findRanges fills c.ranges with what the partitions have now. In a consumer group the offsets come with the assignment, so it
 // only checks that the topics exist.
 func (c *consumer) findRanges() error {
 	ctx, cancel := context.WithTimeout(c.e.Ctx, c.e.Timeout)
@@ -88,7 +98,7 @@ func (c *consumer) findRanges() error {
 		}
 	}
 	list := a.ListEndOffsets
-	if c.o.ReadCommitted {
+	if waitsLater := c.o.Isolation == AwaitCommitted && !c.o.Exit; waitsLater || c.o.Isolation == ReadCommitted {
 		list = a.ListCommittedOffsets
 	}
 	ends, err := list(ctx, c.o.Topics...)
@@ -109,10 +119,7 @@ func (c *consumer) findRanges() error {
 	if len(c.ranges) == 0 {
 		return errors.Join(c.unread...)
 	}
-	c.rangeOf = map[protocol.TopicPartition]*records.Range{}
-	for i, r := range c.ranges {
-		c.rangeOf[protocol.TopicPartition{Topic: r.Topic, Partition: r.Partition}] = &c.ranges[i]
-	}
+	c.setRanges(c.ranges)
 	if len(c.unread) > 0 && !c.o.Exit {
 		// Without --exit the command may never end, so show the errors now.
 		c.e.ExitCode(errors.Join(c.unread...))
@@ -121,10 +128,11 @@ func (c *consumer) findRanges() error {
 	return nil
 }
 
-func (c *consumer) leaveOut(topic string, partition int32, err error) {
-	name := fmt.Sprintf("%s-%d", topic, partition)
-	c.leftOut = append(c.leftOut, name)
-	c.unread = append(c.unread, session.WrapFailure(err, "cannot read %s", name))
+func (c *consumer) setRanges(ranges []records.Range) {
+	c.ranges, c.rangeOf = ranges, map[protocol.TopicPartition]*records.Range{}
+	for i, r := range ranges {
+		c.rangeOf[partitionOf(r)] = &ranges[i]
+	}
 }
 
 // newRanges returns a range without an end for each chosen partition.
@@ -197,7 +205,7 @@ func (c *consumer) printRecords(batch []*kgo.Record) (err error) {
 		if c.read == c.o.Max {
 			break
 		}
-		if c.o.ReadCommitted {
+		if c.o.Isolation != ReadUncommitted {
 			records.MarkCommitted(r)
 		}
 		tested.Record = *r
@@ -217,128 +225,101 @@ func (c *consumer) printRecords(batch []*kgo.Record) (err error) {
 	return c.out.Flush()
 }
 
-// poll reads and prints until a condition to stop holds.
+// poll prints what the client library fetches, until a condition to stop holds.
 func (c *consumer) poll() error {
 	o := c.o
 	began := time.Now()
-	asked, progressed := began, began
+	asked := began
+	var suspected time.Time // since when the silence has not been the end
 	for o.Max < 0 || c.read < o.Max {
-		idle := c.idleLimit()
 		ctx, cancel := c.e.Ctx, context.CancelFunc(func() {})
-		if idle > 0 {
-			ctx, cancel = context.WithDeadline(c.e.Ctx, asked.Add(idle))
+		if o.Wait > 0 {
+			ctx, cancel = context.WithDeadline(c.e.Ctx, asked.Add(o.Wait))
 		}
 		most := 10_000
 		if o.Max >= 0 && !c.printer.Filters() {
 			most = int(min(o.Max-c.read, 10_000))
 		}
-		wasAssigned := c.assigned.Load()
 		fetches := c.cl.PollRecords(ctx, most)
 		cancel()
 		if c.e.Ctx.Err() != nil {
 			return nil // Ctrl-C is the normal way to stop a consumer that has no end condition
 		}
-		for _, f := range fetches.Errors() {
-			if errors.Is(f.Err, context.DeadlineExceeded) {
-				continue
-			}
-			if c.rejoinsAfterError(f.Err) {
-				continue
-			}
-			return session.WrapFailure(f.Err, "cannot read %s", FetchPlace(f))
-		}
-		if err := c.printRecords(fetches.Records()); err != nil {
+		if err := c.printFetches(fetches); err != nil {
 			return err
 		}
-		c.positions.notePolled(fetches)
-		if o.Group != "" {
-			c.cl.MarkCommitRecords(fetches.Records()...)
+		if fetches.NumRecords() > 0 {
+			asked, suspected = time.Now(), time.Time{}
+			continue
 		}
-		// A poll that began before the assignment may have had no time to fetch.
-		wasRebalancing := o.Group != "" && !(wasAssigned && c.assigned.Load())
-		isFirstJoin := o.Group != "" && !c.assigned.Load() && c.left.IsZero()
+		if c.isKafkaTool && o.Wait > 0 {
+			if err := c.checkJoinsInTime(began); err != nil {
+				return err
+			}
+		}
+		if o.Wait == 0 || time.Since(asked) < o.Wait {
+			continue
+		}
+		if c.isKafkaTool {
+			return c.findStall()
+		}
+		// A record or a transaction may have come just after the poll, so the first finding gets one more wait.
+		isComing, err := c.explainSilence()
 		switch {
-		case fetches.NumRecords() > 0:
-			asked, progressed = time.Now(), time.Now()
-		case o.Group != "" && !c.assigned.Load() && o.Exit && !c.left.IsZero() && time.Since(c.left) > c.e.Timeout:
-			return session.WrapFailure(c.leftErr, "cannot read as a member of group %s", o.Group)
-		case isFirstJoin && o.Exit && c.e.HasTimeout && time.Since(began) > c.e.Timeout:
-			return session.WrapFailure(context.DeadlineExceeded, "cannot join group %s", o.Group)
-		case wasRebalancing && o.Wait == 0:
-			asked = time.Now()
-		case idle > 0 && time.Since(asked) >= idle:
-			stall := c.findStall()
-			if stall != nil && o.Wait == 0 && time.Since(progressed) < c.e.Timeout {
-				asked = time.Now() // a repair may be under way
-				continue
-			}
-			if stall != nil {
-				return stall
-			}
-			if o.Max >= 0 && !o.Exit {
-				return &session.IncompleteError{Message: fmt.Sprintf("received %s instead of %d before --wait %v expired",
-					ops.FormatCount(int(c.read), "record"), o.Max, o.Wait)}
-			}
+		case err == nil && o.Max >= 0:
+			return &session.IncompleteError{Message: fmt.Sprintf("received %s instead of %d before --wait %v expired",
+				ops.FormatCount(int(c.read), "record"), o.Max, o.Wait)}
+		case err == nil:
 			return nil
+		case suspected.IsZero():
+			suspected = time.Now()
+		case !isComing || time.Since(suspected) > c.e.Timeout:
+			return err
 		}
+		asked = time.Now()
 	}
 	return nil
 }
 
-// rejoinsAfterError reports whether the client library joins the group again by itself after an error: the coordinator is gone or
-// has changed, or does not know this member any more.
-func (c *consumer) rejoinsAfterError(err error) bool {
-	groupErr := new(kgo.ErrGroupSession)
-	if !errors.As(err, &groupErr) {
-		return false
+// printFetches prints the result of a poll, and marks its records for the group's next commit.
+func (c *consumer) printFetches(fetches kgo.Fetches) error {
+	if err := c.checkFetchErrors(fetches); err != nil {
+		return err
 	}
-	member := slices.ContainsFunc([]error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.FencedMemberEpoch, kerr.StaleMemberEpoch},
-		func(code error) bool { return errors.Is(err, code) })
-	if !member && !c.e.IsUnreachable(err) && !kerr.IsRetriable(groupErr.Err) {
-		return false
+	if err := c.notePolled(fetches); err != nil {
+		return err
 	}
-	if c.assigned.Swap(false) || c.left.IsZero() {
-		c.left = time.Now()
-		fmt.Fprintf(c.e.Stderr, "barnabas: warning: lost group %s, joining again: %s\n", c.o.Group, session.EscapeControls(groupErr.Err.Error()))
-		if advice := c.e.AdvertisedAdvice(groupErr.Err); advice != "" {
-			fmt.Fprintln(c.e.Stderr, "  "+advice)
-		}
+	if err := c.printRecords(fetches.Records()); err != nil {
+		return err
 	}
-	c.leftErr = groupErr.Err
-	return true
+	if c.o.Group != "" {
+		c.cl.MarkCommitRecords(fetches.Records()...)
+	}
+	return nil
 }
 
-// idleLimit returns how long poll waits without receiving a record before it considers stopping; 0 means forever.
-func (c *consumer) idleLimit() time.Duration {
-	if c.o.Wait > 0 {
-		return c.o.Wait
-	}
-	if c.o.Exit {
-		return endedWait
-	}
-	return 0
+func newConsumer(e *session.Env, o *ConsumeOptions, printer *search.Printer) *consumer {
+	return &consumer{e: e, o: o, printer: printer, out: bufio.NewWriterSize(e.Stdout, 64<<10), positions: newPositions()}
 }
 
-// Consume prints records until a condition to stop holds, and returns how many it printed.
+// Consume prints records until a condition to stop holds, and returns how many it printed. It returns an error if it has left out
+// records that the options ask for.
 func Consume(e *session.Env, o ConsumeOptions) (int64, error) {
-	c := &consumer{e: e, o: &o, printer: o.NewPrinter(), out: bufio.NewWriterSize(e.Stdout, 64<<10)}
-	opts := []kgo.Opt{kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords()}
-	if o.ReadCommitted {
+	c, assigned := newConsumer(e, &o, o.NewPrinter()), newAssignment()
+	opts := []kgo.Opt{kgo.KeepControlRecords()}
+	if o.Isolation != ReadUncommitted {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	if o.Exit || o.Wait > 0 {
+	if o.Wait > 0 {
 		opts = append(opts, kgo.FetchMaxWait(min(500*time.Millisecond, max(o.Wait, 100*time.Millisecond))))
 	}
-	if o.Group != "" {
-		reset := kgo.NewOffset().AtEnd()
-		if o.FromBeginning {
-			reset = kgo.NewOffset().AtStart()
-		}
-		opts = append(opts, kgo.ConsumerGroup(o.Group), kgo.ConsumeTopics(o.Topics...), kgo.ConsumeResetOffset(reset), kgo.AutoCommitMarks(),
-			kgo.OnPartitionsAssigned(c.noteAssigned))
-		if c.idleLimit() > 0 {
-			opts = append(opts, readFromLeaders())
-		}
+	switch {
+	case o.Group == "":
+		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	case o.Exit:
+		opts = append(append(opts, c.groupOptions(assigned.remove)...), kgo.AdjustFetchOffsetsFn(assigned.add))
+	default:
+		opts = append(opts, c.followOptions()...)
 	}
 	disconnect, err := c.connect(opts)
 	if err != nil {
@@ -350,29 +331,26 @@ func Consume(e *session.Env, o ConsumeOptions) (int64, error) {
 	}
 	c.explainWait()
 	toScan := search.CountOffsets(c.ranges)
-	if o.Group != "" {
-		err = c.poll()
-	} else {
-		err = c.scan()
+	switch {
+	case o.Group == "":
+		err = c.scan(e.Ctx, c.printChunk)
 		if err == nil && !o.Exit {
 			err = c.follow()
 		}
 		c.summarize()
+	case o.Exit:
+		err = c.readAssigned(assigned)
+	default:
+		err = c.poll()
+	}
+	if o.Exit && e.Ctx.Err() != nil {
+		c.unread = append(c.unread, &session.Failure{What: "interrupted before the end"})
 	}
 	read, err := c.finish(err)
 	if err == nil {
 		c.explainEmptyOutput(toScan)
 	}
 	return read, err
-}
-
-// readFromLeaders limits Fetch to the last version without redirections (KIP-392). A member that takes silence for the end would
-// stop early while it waits for a follower.
-func readFromLeaders() kgo.Opt {
-	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(protocol.KeyAdmin, 0)
-	versions.SetMaxKeyVersion(protocol.KeyFetch, 10)
-	return kgo.MaxVersions(versions)
 }
 
 // FollowOptions are the options of [Follow].
@@ -385,8 +363,8 @@ type FollowOptions struct {
 
 // Follow is [Consume] for a client that finds its partitions and offsets itself, as Java's consumer does.
 func Follow(e *session.Env, o FollowOptions, write func([]byte, *kgo.Record) ([]byte, error)) (int64, error) {
-	limits := &ConsumeOptions{Group: o.Group, Max: o.Max, Wait: o.Wait, Exit: o.Wait > 0}
-	c := &consumer{e: e, o: limits, printer: &search.Printer{Append: write}, out: bufio.NewWriterSize(e.Stdout, 64<<10)}
+	c := newConsumer(e, &ConsumeOptions{Group: o.Group, Max: o.Max, Wait: o.Wait}, &search.Printer{Append: write})
+	c.isKafkaTool = true
 	opts := append(o.Client, kgo.KeepControlRecords())
 	if o.Group != "" {
 		opts = append(opts, kgo.OnPartitionsAssigned(c.noteAssigned))
@@ -402,17 +380,14 @@ func Follow(e *session.Env, o FollowOptions, write func([]byte, *kgo.Record) ([]
 	return c.finish(c.poll())
 }
 
-func (c *consumer) noteAssigned(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-	c.positions.noteAssigned(partitions)
-	c.assigned.Store(true)
-}
-
-// finish commits the marked records, unless reading has ended with err. It returns the result of the run.
+// finish commits the marked records, and returns the result of the run. err is what has ended the reading, and the commit is then
+// left to the end of the membership.
 func (c *consumer) finish(err error) (int64, error) {
 	if err == nil && c.o.Group != "" {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.e.Ctx), c.e.Timeout)
-		defer cancel()
-		err = session.WrapFailure(CommitAsMember(ctx, c.cl, c.o.Group, c.cl.MarkedOffsets()), "cannot commit offsets of group %s", c.o.Group)
+		err = c.commit(c.cl.MarkedOffsets())
+	}
+	if incomplete, isIncomplete := errors.AsType[*session.IncompleteError](err); isIncomplete && len(c.unread) > 0 {
+		err = &session.Failure{What: incomplete.Message} // its exit code would hide the other errors
 	}
 	return c.read, errors.Join(append(c.unread, err, c.out.Flush())...)
 }

@@ -65,7 +65,7 @@ func (c *consumer) countOffsets() (counts offsetCounts, err error) {
 	}
 	ends, err := a.ListEndOffsets(ctx, c.o.Topics...)
 	stable := ends
-	if err == nil && c.o.ReadCommitted {
+	if err == nil && c.o.Isolation == ReadCommitted {
 		stable, err = a.ListCommittedOffsets(ctx, c.o.Topics...)
 	}
 	if err != nil {

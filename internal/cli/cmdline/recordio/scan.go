@@ -16,7 +16,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -29,9 +28,13 @@ const (
 
 var errMaxReached = errors.New("enough records")
 
-// scan prints the records that the ranges have now. --max, --wait and Ctrl-C end it early without an error.
-func (c *consumer) scan() error {
-	ctx, stop := context.WithCancel(c.e.Ctx)
+// scan passes the chunks that the ranges have now to printChunk. --max and the end of outer stop it early without an error. So does
+// --wait, unless the run has --exit.
+func (c *consumer) scan(outer context.Context, printChunk func(*search.Printed) error) error {
+	if search.CountOffsets(c.ranges) == 0 {
+		return nil
+	}
+	ctx, stop := context.WithCancel(outer)
 	defer stop()
 	wait := cmp.Or(c.o.Wait, math.MaxInt64)
 	idle := time.AfterFunc(wait, stop)
@@ -42,8 +45,8 @@ func (c *consumer) scan() error {
 	}
 	status := c.newProgress()
 	defer status.clear()
-	options := records.ReadOptions{Committed: c.o.ReadCommitted, Timeout: max(c.e.Timeout, 2*c.o.Wait), FetchBytes: scanFetchBytes,
-		FixedEnd: !c.o.Exit || c.o.UntilOffset != search.NoEnd, PassDeleted: true, MarksAborted: true}
+	options := records.ReadOptions{Committed: c.o.Isolation != ReadUncommitted, Timeout: max(c.e.Timeout, 2*c.o.Wait), FetchBytes: scanFetchBytes,
+		FixedEnd: !c.o.Exit || c.o.UntilOffset != search.NoEnd, PassDeleted: true, MarksAborted: c.o.Isolation != ReadCommitted}
 	err := search.Stream(ctx, ops.NewClient(c.cl), slices.Clone(c.ranges), options, printers, func(p *search.Printed) error {
 		idle.Stop()
 		defer idle.Reset(wait)
@@ -51,13 +54,13 @@ func (c *consumer) scan() error {
 			status.clear()
 		}
 		defer status.show()
-		return c.printChunk(p)
+		return printChunk(p)
 	})
-	_, isReadError := errors.AsType[*records.ReadError](err)
+	failed, isReadError := errors.AsType[*records.ReadError](err)
 	isStopped := ctx.Err() != nil && (isReadError || errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
 	switch {
-	case isStopped && c.o.Exit && c.e.Ctx.Err() == nil: // by --wait
-		return c.findStall()
+	case isStopped && c.o.Exit && outer.Err() == nil:
+		return c.explainExpiredWait()
 	case isStopped || errors.Is(err, errMaxReached):
 		return nil
 	case isReadError && !c.o.Exit:
@@ -66,16 +69,40 @@ func (c *consumer) scan() error {
 			fmt.Fprintf(c.e.Stderr, "barnabas: warning: %s; waiting\n", session.EscapeControls(err.Error()))
 		}
 		return nil
-	}
-	return readFailure(err)
-}
-
-// readFailure turns a [records.ReadError] into a failure for the user. It returns other errors as they are.
-func readFailure(err error) error {
-	if unread, ok := errors.AsType[*records.ReadError](err); ok {
-		return session.WrapFailure(unread.Err, "cannot read %s", unread.Rest())
+	case isReadError:
+		return c.explainReadError(failed)
 	}
 	return err
+}
+
+// unfinishedRanges returns a copy of the ranges that still have offsets to read.
+func (c *consumer) unfinishedRanges() []records.Range {
+	return slices.DeleteFunc(slices.Clone(c.ranges), func(r records.Range) bool { return r.Start >= r.End })
+}
+
+// explainReadError names the partition that has ended a scan, and the others that the scan has not finished.
+func (c *consumer) explainReadError(failed *records.ReadError) error {
+	rest := records.Range{Topic: failed.Topic, Partition: failed.Partition, Start: failed.Offset}
+	err := gapFailure(records.Gap{Range: rest, Err: failed.Err})
+	others := slices.DeleteFunc(c.unfinishedRanges(), func(r records.Range) bool { return partitionOf(r) == partitionOf(rest) })
+	if len(others) == 0 {
+		return err
+	}
+	return errors.Join(err, &session.Failure{What: "also not read", Why: describeRest(others)})
+}
+
+// explainExpiredWait returns the error of a run with --exit that --wait has stopped before its end.
+func (c *consumer) explainExpiredWait() error {
+	rest := c.unfinishedRanges()
+	if len(rest) == 0 {
+		return nil
+	}
+	_, gaps := c.probe(rest)
+	if i := slices.IndexFunc(gaps, func(g records.Gap) bool { return !errors.Is(g.Err, records.ErrDeleted) }); i >= 0 {
+		g := gaps[i]
+		return c.explainReadError(&records.ReadError{Topic: g.Topic, Partition: g.Partition, Offset: c.rangeOf[partitionOf(g.Range)].Start, Err: g.Err})
+	}
+	return &session.IncompleteError{Message: fmt.Sprintf("--wait %v expired before the end; not read: %s", c.o.Wait, describeRest(rest))}
 }
 
 // printChunk prints the matches of a chunk up to --max, and then removes from the ranges what is done.
@@ -88,13 +115,11 @@ func (c *consumer) printChunk(p *search.Printed) error {
 		p.Text, p.Matches, p.End, p.Counts = p.Text[:last.TextEnd], p.Matches[:room], last.Offset+1, last.Counts
 	}
 	if p.IsDeleted {
-		gap := &session.Failure{What: fmt.Sprintf("cannot read offsets %d to %d of %s-%d", p.Start, p.End-1, p.Topic, p.Partition),
-			Why: "they have been deleted (OFFSET_OUT_OF_RANGE)"}
-		if !c.printer.Filters() && c.o.Continue == nil {
-			return gap
+		// A search and a group go on, and fail at their end. The user of any other run has chosen the offset, or can choose the next.
+		if goesOn := c.printer.Filters() || c.o.Continue != nil || c.o.Group != ""; !goesOn {
+			return gapFailure(records.Gap{Range: p.Range, Err: records.ErrDeleted})
 		}
-		c.e.ExitCode(gap) // a search goes on, and fails at its end
-		c.unread = append(c.unread, session.ErrShown)
+		c.reportDeleted(p.Range)
 	}
 	if len(p.Text) > 0 {
 		if _, err := c.e.Stdout.Write(p.Text); err != nil {
@@ -103,7 +128,7 @@ func (c *consumer) printChunk(p *search.Printed) error {
 	}
 	c.read += int64(len(p.Matches))
 	c.counts.Add(p.Counts)
-	rest := c.rangeOf[protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}]
+	rest := c.rangeOf[partitionOf(p.Range)]
 	rest.Start, rest.End = p.End, p.FinalEnd
 	if c.read == c.o.Max {
 		return errMaxReached
@@ -130,7 +155,8 @@ func (c *consumer) follow() error {
 	return err
 }
 
-// summarize says what a search has covered, and how to search the rest. --quiet hides only the counts of a complete search.
+// summarize says what a search has covered, and how to search the rest. --quiet hides only the counts of a complete search. A record
+// that could not be tested may be a match, so it makes the run fail.
 func (c *consumer) summarize() {
 	isInterrupted := c.o.Exit && c.e.Ctx.Err() != nil
 	if !c.printer.Filters() && c.o.Continue == nil && !isInterrupted {
@@ -140,8 +166,8 @@ func (c *consumer) summarize() {
 		fmt.Fprintf(c.e.Stderr, "barnabas: found %d of %s\n", c.read, ops.FormatCount(int(c.counts.Searched), "record"))
 	}
 	if c.counts.Untested > 0 {
-		fmt.Fprintf(c.e.Stderr, "barnabas: warning: %s could not be decoded or tested, such as %s\n",
-			ops.FormatCount(int(c.counts.Untested), "record"), session.EscapeControls(c.counts.Example))
+		c.unread = append(c.unread, &session.Failure{What: fmt.Sprintf("%s could not be decoded or tested, such as %s",
+			ops.FormatCount(int(c.counts.Untested), "record"), session.EscapeControls(c.counts.Example))})
 	}
 	for _, name := range c.printer.Condition.Missing(c.counts.Fields) {
 		fmt.Fprintf(c.e.Stderr, "barnabas: warning: no record that was tested for %s has that field\n", session.EscapeControls(name))
@@ -149,7 +175,7 @@ func (c *consumer) summarize() {
 	if len(c.leftOut) > 0 {
 		fmt.Fprintf(c.e.Stderr, "barnabas: warning: neither this search nor --continue covers %v; search them with --partitions\n", c.leftOut)
 	}
-	rest := search.FormatRanges(slices.DeleteFunc(slices.Clone(c.ranges), func(r records.Range) bool { return r.Start >= r.End }))
+	rest := search.FormatRanges(c.unfinishedRanges())
 	if len(rest) > maxShownRanges {
 		if name, err := saveText(rest); err == nil {
 			rest = "@" + name

@@ -1,0 +1,142 @@
+package recordio
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// groupOptions returns the client options that every member of consume has. forget is called with the partitions that the member
+// no longer has.
+func (c *consumer) groupOptions(forget func(map[string][]int32)) []kgo.Opt {
+	start := kgo.NewOffset().AtEnd()
+	if c.o.FromBeginning {
+		start = kgo.NewOffset().AtStart()
+	}
+	return []kgo.Opt{kgo.ConsumerGroup(c.o.Group), kgo.ConsumeTopics(c.o.Topics...), kgo.AutoCommitMarks(),
+		// The start is for a partition without a committed offset. If retention has passed that offset, all stored records are unread.
+		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.OnPartitionsAssigned(c.noteAssigned),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { forget(lost) }),
+		kgo.OnPartitionsRevoked(func(ctx context.Context, cl *kgo.Client, revoked map[string][]int32) {
+			forget(revoked)
+			_ = CommitAsMember(ctx, cl, c.o.Group, cl.MarkedOffsets()) // after a failure, the next owner only reads records again
+		}),
+	}
+}
+
+// followOptions returns the client options of a member without --exit, for which the client library fetches.
+func (c *consumer) followOptions() []kgo.Opt {
+	noteCommitted := func(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+		for topic, partitions := range offsets {
+			for n, o := range partitions {
+				c.positions.noteNext(protocol.TopicPartition{Topic: topic, Partition: n}, o.EpochOffset().Offset)
+			}
+		}
+		return offsets, nil
+	}
+	opts := append(c.groupOptions(c.positions.noteRevoked), kgo.AdjustFetchOffsetsFn(noteCommitted))
+	if c.o.Wait > 0 {
+		opts = append(opts, readFromLeaders())
+	}
+	return opts
+}
+
+func (c *consumer) noteAssigned(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	c.positions.noteAssigned(partitions)
+	c.assigned.Store(true)
+}
+
+// notePolled advances the positions. If an offset of a group is out of range, the client library goes on at the log start offset,
+// and reports nothing. The first record after that shows it, and the function then names the gap or returns an error.
+func (c *consumer) notePolled(fetches kgo.Fetches) (err error) {
+	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
+		if len(f.Records) == 0 {
+			return
+		}
+		name := protocol.TopicPartition{Topic: f.Topic, Partition: f.Partition}
+		wanted := c.positions.noteNext(name, f.Records[len(f.Records)-1].Offset+1)
+		firstStored := min(f.LogStartOffset, f.Records[0].Offset) // retention may have moved on since the fetch
+		switch {
+		case wanted < 0 || c.isKafkaTool:
+		case wanted < firstStored:
+			c.reportDeleted(records.Range{Topic: f.Topic, Partition: f.Partition, Start: wanted, End: firstStored})
+		case wanted > f.HighWatermark && wanted > f.Records[0].Offset:
+			err = c.beyondEndFailure(name, wanted, f.HighWatermark)
+		}
+	})
+	return err
+}
+
+// checkFetchErrors returns the first error of a poll that the client library does not overcome by itself.
+func (c *consumer) checkFetchErrors(fetches kgo.Fetches) error {
+	for _, f := range fetches.Errors() {
+		hasPollEnded := errors.Is(f.Err, context.DeadlineExceeded) || errors.Is(f.Err, context.Canceled)
+		if !hasPollEnded && !c.rejoinsAfterError(f.Err) {
+			return session.WrapFailure(f.Err, "cannot read %s", FetchPlace(f))
+		}
+	}
+	return nil
+}
+
+// rejoinsAfterError reports whether the client library joins the group again by itself after an error: the coordinator is gone or
+// has changed, or does not know this member any more.
+func (c *consumer) rejoinsAfterError(err error) bool {
+	groupErr := new(kgo.ErrGroupSession)
+	if !errors.As(err, &groupErr) {
+		return false
+	}
+	member := slices.ContainsFunc([]error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.FencedMemberEpoch, kerr.StaleMemberEpoch},
+		func(code error) bool { return errors.Is(err, code) })
+	if !member && !c.e.IsUnreachable(err) && !kerr.IsRetriable(groupErr.Err) {
+		return false
+	}
+	if c.assigned.Swap(false) || c.left.IsZero() {
+		c.left = time.Now()
+		fmt.Fprintf(c.e.Stderr, "barnabas: warning: lost group %s, joining again: %s\n", c.o.Group, session.EscapeControls(groupErr.Err.Error()))
+		if advice := c.e.AdvertisedAdvice(groupErr.Err); advice != "" {
+			fmt.Fprintln(c.e.Stderr, "  "+advice)
+		}
+	}
+	c.leftErr = groupErr.Err
+	return true
+}
+
+// checkJoinsInTime returns an error if the consumer has lost its group for longer than --timeout. The first join lasts as long as the
+// group's rebalance, so only an explicit --timeout limits it.
+func (c *consumer) checkJoinsInTime(began time.Time) error {
+	switch {
+	case c.o.Group == "" || c.assigned.Load():
+	case !c.left.IsZero() && time.Since(c.left) > c.e.Timeout:
+		return session.WrapFailure(c.leftErr, "cannot read as a member of group %s", c.o.Group)
+	case c.left.IsZero() && c.e.HasTimeout && time.Since(began) > c.e.Timeout:
+		return session.WrapFailure(context.DeadlineExceeded, "cannot join group %s", c.o.Group)
+	}
+	return nil
+}
+
+// commit commits offsets, also after Ctrl-C.
+func (c *consumer) commit(offsets map[string]map[int32]kgo.EpochOffset) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.e.Ctx), c.e.Timeout)
+	defer cancel()
+	return session.WrapFailure(CommitAsMember(ctx, c.cl, c.o.Group, offsets), "cannot commit offsets of group %s", c.o.Group)
+}
+
+// readFromLeaders limits Fetch to the last version without redirections (KIP-392). A member that takes silence for the end would
+// stop early while it waits for a follower.
+func readFromLeaders() kgo.Opt {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(protocol.KeyAdmin, 0)
+	versions.SetMaxKeyVersion(protocol.KeyFetch, 10)
+	return kgo.MaxVersions(versions)
+}
