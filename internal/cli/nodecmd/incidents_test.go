@@ -202,7 +202,7 @@ func TestLogNamesIncidentsOfACluster(t *testing.T) {
 
 	dead.stop()
 	read.says(fmt.Sprintf(`INFO The controller has moved from node %d .* do=.*barnabas cluster status`, controller))
-	gone := fmt.Sprintf(`WARN Broker %d is down\. 1 partition is under-replicated since=.* do=.*barnabas cluster drain %[1]d`, controller)
+	gone := fmt.Sprintf(`WARN Broker %d is down\. 1 partition is offline since=.* do=.*barnabas cluster drain %[1]d`, controller)
 	read.says(gone)
 	read.says(fmt.Sprintf(`WARN 1 partition has no leader, .*: orders-\d waits .* brokers \[%d\] .* do=.*barnabas topic describe --unavailable`, controller))
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -51,9 +52,43 @@ func (w *Watch) logControllerMove() {
 
 const behindAdvice = "check that all brokers run and that their disks have room; `barnabas topic describe --under-replicated` lists the partitions"
 
+// missingReplicas counts the partitions with a replica on a broker that is down. It divides them as the incidents about
+// partitions do, so that a reader finds the same figures in both.
+type missingReplicas struct {
+	leaderless, moving, behind int
+	widest                     int // the highest replication factor
+}
+
+func (m missingReplicas) with(p *metadata.Partition) missingReplicas {
+	switch {
+	case p.Leader == metadata.NoLeader:
+		m.leaderless++
+	case p.IsReassigning():
+		m.moving++
+	default:
+		m.behind++
+	}
+	m.widest = max(m.widest, len(p.Replicas)-len(p.Removing))
+	return m
+}
+
+func (m missingReplicas) String() string {
+	var parts []string
+	if m.behind > 0 {
+		parts = append(parts, incident.Count(m.behind, "partition is", "partitions are")+" under-replicated")
+	}
+	if m.leaderless > 0 {
+		parts = append(parts, incident.Count(m.leaderless, "partition is", "partitions are")+" offline")
+	}
+	if m.moving > 0 {
+		parts = append(parts, incident.Count(m.moving, "reassignment involves", "reassignments involve")+" it")
+	}
+	return strings.Join(parts, ", ")
+}
+
 // findMetadataProblems finds brokers that host replicas but are down, and partitions that lack a leader or an in-sync replica.
 func findMetadataProblems(image *metadata.Image, starts brokerStarts, now time.Time) (found []incident.Incident) {
-	missing := map[int32]int{} // the number of replicas on each broker that is down
+	missing := map[int32]missingReplicas{} // of each broker that is down
 	leaderless := 0
 	var topic string // these three variables describe the first partition without a leader
 	var partition int
@@ -64,7 +99,7 @@ func findMetadataProblems(image *metadata.Image, starts brokerStarts, now time.T
 		for i, p := range t.Partitions {
 			for _, id := range p.Replicas {
 				if !image.IsAlive(id) {
-					missing[id]++
+					missing[id] = missing[id].with(p)
 				}
 			}
 			if p.Leader == metadata.NoLeader {
@@ -80,15 +115,24 @@ func findMetadataProblems(image *metadata.Image, starts brokerStarts, now time.T
 			}
 		}
 	}
+	live := 0
+	for _, b := range image.Brokers() {
+		if image.IsAlive(b.ID) {
+			live++
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(missing)) {
 		if b := image.Broker(id); b != nil && b.Demotion != nil && !b.InControlledShutdown {
 			continue // it runs; see checkDemotions
 		}
-		effect := incident.Count(missing[id], "partition is", "partitions are") + " under-replicated"
+		effect, first := missing[id].String(), ""
+		if widest := missing[id].widest; widest > live {
+			first = fmt.Sprintf("first add a broker, because some partitions have %d replicas; then ", widest)
+		}
 		f := incident.Incident{Kind: incident.KindBroker, Key: fmt.Sprint(id),
 			Headline: fmt.Sprintf("Broker %d is down. %s", id, effect),
-			Advice: fmt.Sprintf("start it, or read its log if it runs; if it is lost for good, "+
-				"`barnabas cluster drain %d --execute` copies its partitions to the others", id)}
+			Advice: fmt.Sprintf("start it, or read its log if it runs; if it is lost for good, %s"+
+				"`barnabas cluster drain %d --execute` copies its partitions to the others", first, id)}
 		if b := image.Broker(id); b != nil && b.InControlledShutdown {
 			f.Kind, f.Headline = incident.KindStopped, fmt.Sprintf("Broker %d was shut down and is not back. %s", id, effect)
 		} else if starts.isStarting(id, now) {

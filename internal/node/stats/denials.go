@@ -43,6 +43,12 @@ type denialLog struct {
 // RecordDenial records a denial, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
 // reference to the resource's name.
 func (r *Recorder) RecordDenial(a acl.Action, d acl.Decision) {
+	// These requests name only a group, and the broker checks each topic of that group. A row would suggest a grant for a
+	// topic that the client has never asked for.
+	namesOnlyGroup := strings.HasSuffix(a.API, "GroupDescribe")
+	if namesOnlyGroup && a.Resource.Type == acl.TopicResource {
+		return
+	}
 	r.denials.add(a, d.DryRun, time.Now())
 }
 

@@ -52,6 +52,7 @@ type seriesBuffer struct {
 	values  [statsapi.Samples]float16
 	used    int   // number of the last sample whose value was above zero, or unknown
 	seconds int64 // in a series of Lag: the lag in time of that sample
+	newest  int64 // the value of the newest sample, not rounded: pages show it beside exact figures
 }
 
 // float16 is a non-negative number in 16 bits: a 5-bit exponent and an 11-bit mantissa. It is exact below 2,048. Larger
@@ -121,7 +122,7 @@ func (h *history) add(sample []reading) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for k, s := range h.series {
-		s.values[h.count%statsapi.Samples] = 0
+		s.values[h.count%statsapi.Samples], s.newest = 0, 0
 		if h.count-s.used >= statsapi.Samples {
 			delete(h.series, k)
 			if k.topic != "" {
@@ -165,6 +166,7 @@ func (h *history) putLocked(r reading) bool {
 		h.series[r.seriesKey] = s
 	}
 	s.values[h.count%statsapi.Samples], s.used = toFloat16(r.value), h.count
+	s.newest = max(0, r.value)
 	return true
 }
 
@@ -195,6 +197,10 @@ func (h *history) addToCurveLocked(c statsapi.Series, s *seriesBuffer) {
 		if at < 0 {
 			at = statsapi.Samples - 1
 		}
-		c[age] += s.values[at].value()
+		if age == 0 {
+			c[age] += s.newest
+		} else {
+			c[age] += s.values[at].value()
+		}
 	}
 }

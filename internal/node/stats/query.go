@@ -96,7 +96,7 @@ func (h *history) addToResponse(a *statsapi.Response, q *statsapi.Question, may 
 	for _, topic := range q.Rates {
 		k := seriesKey{figure: statsapi.RecordsIn, topic: topic}
 		if s := h.series[k]; s != nil && may.allowsSeries(k) {
-			a.Rates[topic] = s.values[(h.count-1)%statsapi.Samples].value()
+			a.Rates[topic] = s.newest
 		}
 	}
 	var wanted []statsapi.Metric
@@ -154,7 +154,7 @@ func (h *history) topLagCurvesLocked(group string, may accessCheck) (all []stats
 			keys = append(keys, k)
 		}
 	}
-	newest := func(k seriesKey) int64 { return h.series[k].values[(h.count-1)%statsapi.Samples].value() }
+	newest := func(k seriesKey) int64 { return h.series[k].newest }
 	slices.SortFunc(keys, func(a, b seriesKey) int {
 		return cmp.Or(cmp.Compare(newest(b), newest(a)), strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	})

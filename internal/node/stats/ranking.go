@@ -50,7 +50,7 @@ func (h *history) newestRates() map[string]int64 {
 	rates := map[string]int64{}
 	for k, s := range h.series {
 		if k.figure == statsapi.RecordsIn {
-			rates[k.topic] = s.values[(h.count-1)%statsapi.Samples].value()
+			rates[k.topic] = s.newest
 		}
 	}
 	return rates
@@ -76,7 +76,7 @@ func (h *history) groupLags(most int, byRecords bool, may accessCheck) (all []st
 	for k, s := range h.series {
 		if lag := s.values[(h.count-1)%statsapi.Samples]; k.figure == statsapi.Lag && k.topic != "" && lag > 0 {
 			k.partition = 0
-			byTopic[k] = addLags(byTopic[k], statsapi.GroupLag{Group: k.group, Topic: k.topic, Lag: lag.value(), Seconds: s.seconds, IsPartial: lag == unknown})
+			byTopic[k] = addLags(byTopic[k], statsapi.GroupLag{Group: k.group, Topic: k.topic, Lag: s.newest, Seconds: s.seconds, IsPartial: lag == unknown})
 		}
 	}
 	h.mu.RUnlock()

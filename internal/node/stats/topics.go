@@ -22,8 +22,12 @@ func countProblem(t *statsapi.ProblemCount, topic string, partition int) {
 
 func isLeaderless(image *metadata.Image, p *metadata.Partition) bool { return !image.IsAlive(p.Leader) }
 
+// isBehind does not count a partition that is being reassigned, as the incidents and `barnabas cluster status` do not. Its new
+// replicas are not in sync until the move ends, although nothing is wrong.
+func isBehind(p *metadata.Partition) bool { return len(p.ISR) < len(p.Replicas) && !p.IsReassigning() }
+
 func isUnderReplicatedOrLeaderless(image *metadata.Image, p *metadata.Partition) bool {
-	return len(p.ISR) < len(p.Replicas) || isLeaderless(image, p)
+	return isBehind(p) || isLeaderless(image, p)
 }
 
 func countTopics(image *metadata.Image, may accessCheck) *statsapi.TopicCounts {
@@ -51,7 +55,7 @@ func countTopics(image *metadata.Image, may accessCheck) *statsapi.TopicCounts {
 				countProblem(&c.Leaderless, t.Name, n)
 			} else {
 				load(p.Leader).Leads++
-				if len(p.ISR) < len(p.Replicas) {
+				if isBehind(p) {
 					countProblem(&c.Behind, t.Name, n)
 				}
 			}
@@ -66,8 +70,13 @@ func countTopics(image *metadata.Image, may accessCheck) *statsapi.TopicCounts {
 	return c
 }
 
+// findTopics takes a part that begins with ^, which no name can contain, as the exact beginning of the names.
 func findTopics(s *statsapi.Search, image *metadata.Image, may accessCheck) (names []string) {
 	part, most := strings.ToLower(s.Part), statsapi.MaxFound
+	hasPart := func(name string) bool { return strings.Contains(strings.ToLower(name), part) }
+	if prefix, isPrefix := strings.CutPrefix(s.Part, "^"); isPrefix {
+		hasPart = func(name string) bool { return strings.HasPrefix(name, prefix) }
+	}
 	if s.Measure != "" {
 		most = statsapi.MaxMeasured
 	}
@@ -76,7 +85,7 @@ func findTopics(s *statsapi.Search, image *metadata.Image, may accessCheck) (nam
 		for i := 0; s.Trouble && !wanted && i < len(t.Partitions); i++ {
 			wanted = isUnderReplicatedOrLeaderless(image, t.Partitions[i])
 		}
-		if wanted && strings.Contains(strings.ToLower(t.Name), part) && may(acl.Describe, acl.Topic(t.Name)) {
+		if wanted && hasPart(t.Name) && may(acl.Describe, acl.Topic(t.Name)) {
 			if names = append(names, t.Name); len(names) == most {
 				break
 			}
