@@ -30,8 +30,8 @@ func aclExplainCommand() *command {
 		summary: "Show whether an operation is allowed, which ACL decides, and which command would allow it",
 		detail: `
 PRINCIPAL has the form User:alice. RESOURCE is topic:NAME, group:NAME, transactional-id:ID, delegation-token:ID,
-user:PRINCIPAL or cluster; the form in the broker's log, Topic:LITERAL:NAME, works too. Without --host, ACLs for
-specific hosts do not apply. The result is computed from the ACLs; no request is sent as the principal. Brokers do not
+user:PRINCIPAL or cluster; the form in the broker's log, Topic:LITERAL:NAME, works too. Without --host, it says whether
+the address matters. The result is computed from the ACLs; no request is sent as the principal. Brokers do not
 reveal super.users and allow.everyone.if.no.acl.found, so pass --config to take them into account. With that file,
 the groups of an account such as Account:alice@EXAMPLE.COM are read from LDAP.
 For example:
@@ -68,7 +68,7 @@ For example:
 				if q.Principal.Groups == "" && x.HasOtherGroups() {
 					settings.notes = append(settings.notes, "A token, a certificate or a directory can name further groups: --member-of takes them into account.")
 				}
-				return e.showExplanation(x, settings.notes)
+				return e.showExplanation(x, ops.HostsThatDiffer(authorizer, x), settings.notes)
 			})
 		},
 	}
@@ -237,6 +237,8 @@ type explanation struct {
 	Considered []consideredACL `json:"considered"`
 	Grant      string          `json:"grant,omitempty"`
 	Notes      []string        `json:"notes,omitempty"`
+	// OppositeFrom has the hosts of the ACLs that reverse the result for some addresses. It is empty if Host is set.
+	OppositeFrom []string `json:"oppositeFrom,omitempty"`
 }
 
 type consideredACL struct {
@@ -246,12 +248,13 @@ type consideredACL struct {
 	Through string `json:"through,omitempty"`
 }
 
-func (e *env) showExplanation(x acl.Explanation, notes []string) error {
+func (e *env) showExplanation(x acl.Explanation, otherHosts, notes []string) error {
 	if x.Advice != "" {
 		notes = append([]string{strings.ToUpper(x.Advice[:1]) + x.Advice[1:] + "."}, notes...)
 	}
 	out := explanation{Principal: x.Action.Principal.String(), Operation: x.Action.Operation.Name(), Resource: x.Action.Resource.String(),
 		Allowed: !x.Decision.Denied(), Rule: x.Decision.Rule(), Why: x.Decision.Why(), Considered: []consideredACL{}, Grant: x.Grant, Notes: notes}
+	out.OppositeFrom = otherHosts
 	if x.Action.Host.IsValid() {
 		out.Host = x.Action.Host.String()
 	}
@@ -263,6 +266,9 @@ func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 		verdict, from := "is DENIED", ""
 		if out.Allowed {
 			verdict = "is allowed"
+		}
+		if len(otherHosts) > 0 {
+			verdict = ops.DescribeHostsThatDiffer(x, otherHosts)
 		}
 		if out.Host != "" {
 			from = " from " + out.Host

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +40,11 @@ func groupListCommand() *command {
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				listed, errs := ops.ListGroups(ctx, a.AsClient(), states, types)
+				if len(errs) == 0 {
+					if err := ops.CheckCoordinators(ctx, a.AsClient()); err != nil {
+						errs = append(errs, err)
+					}
+				}
 				rows := []row{}
 				for i, lag := range a.groupLags(ctx, listed) {
 					g := &listed[i]
@@ -68,76 +72,36 @@ The output has the dropped offsets as group,topic,partition,offset. 'barnabas gr
 		complete: []string{"group"},
 		run: func(e *env, groups []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				offsets := fetchOffsetsToDrop(ctx, a, groups)
-				resp, err := a.DeleteGroups(ctx, groups...)
-				if len(resp) == 0 && err != nil {
-					return session.WrapFailure(err, "cannot delete %s", strings.Join(groups, ", "))
-				}
-				deleted, errs := []string{}, []error{}
-				var lines []string
+				plan := ops.PlanGroupDeletion(ctx, a.AsClient(), groups...)
+				results, err := plan.Execute(ctx, a.AsClient(), ops.Confirmed)
+				var deleted, lines []string
 				dropped := map[string][]ops.OffsetChange{}
-				for _, r := range resp.Sorted() {
-					if r.Err != nil {
-						errs = append(errs, session.WrapFailure(r.Err, "cannot delete group %s", r.Group))
-						continue
+				for i, g := range plan.Groups {
+					if results[i].Outcome == ops.Done {
+						deleted, dropped[g.ID] = append(deleted, g.ID), g.Offsets
+						lines = append(lines, formatDeletedGroup(g))
 					}
-					deleted = append(deleted, r.Group)
-					dropped[r.Group] = e.droppedOffsets(offsets[r.Group])
-					lines = append(lines, formatDeletedGroup(offsets[r.Group].Group, dropped[r.Group]))
 				}
-				if len(deleted) > 0 {
-					errs = append(errs, e.reportDone(map[string]any{"deleted": deleted, "offsets": dropped}, lines...))
+				e.printPlanWarnings(slices.DeleteFunc(plan.Warnings, func(w ops.Warning) bool { return dropped[w.Subject] == nil }))
+				e.printOutcomes(results.With(ops.Unknown))
+				if len(deleted) == 0 {
+					return err
 				}
-				return errors.Join(errs...)
+				return errors.Join(err, e.reportDone(map[string]any{"deleted": deleted, "offsets": dropped}, lines...))
 			})
 		},
 	}
 }
 
-// fetchOffsetsToDrop returns the offsets of each of the groups.
-func fetchOffsetsToDrop(ctx context.Context, a *admin, ids []string) map[string]*ops.GroupOffsets {
-	listing, cancel := context.WithTimeout(ctx, min(ops.BrokerTimeout, a.env.Timeout/2))
-	defer cancel()
-	shares, _ := ops.ListGroups(listing, a.AsClient(), nil, []string{ops.ShareGroup}) // a broker that does not respond deletes no group either
-	var groups []ops.Group
-	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
-		g := ops.Group{ID: id}
-		if i := slices.IndexFunc(shares, func(s ops.Group) bool { return s.ID == id }); i >= 0 {
-			g = shares[i]
-		}
-		groups = append(groups, g)
-	}
-	byID := map[string]*ops.GroupOffsets{}
-	for _, o := range ops.FetchOffsets(ctx, a.AsClient(), groups...) {
-		byID[o.Group.ID] = o
-	}
-	return byID
-}
-
-// droppedOffsets returns the reset that brings back the offsets of a deleted group. It warns if some are not known.
-func (e *env) droppedOffsets(g *ops.GroupOffsets) []ops.OffsetChange {
-	changes, err := []ops.OffsetChange{}, g.Err
-	for _, p := range g.Positions {
-		err = cmp.Or(err, p.Err)
-		if p.Committed >= 0 {
-			changes = append(changes, ops.OffsetChange{Topic: p.Topic, Partition: p.Partition, From: -1, Offset: p.Committed})
-		}
-	}
-	if err != nil {
-		printLine(e.Stderr, "warning: not all offsets of group %s are known: %v", g.Group.ID, err)
-	}
-	return changes
-}
-
 // formatDeletedGroup returns lines for --from-file. The first is a comment.
-func formatDeletedGroup(g *ops.Group, offsets []ops.OffsetChange) string {
-	text := "# deleted group " + session.EscapeControls(g.ID) + textIf(g.Type == ops.ShareGroup, "; its reset needs --share")
+func formatDeletedGroup(g ops.DeletedGroup) string {
+	text := "# deleted group " + session.EscapeControls(g.ID) + textIf(g.IsShare, "; its reset needs --share")
 	id := session.EscapeControls(g.ID)
 	if strings.ContainsAny(id, `#," `) {
 		id = `"` + strings.ReplaceAll(id, `"`, `""`) + `"`
 	}
 	lines := []string{text}
-	for _, o := range offsets {
+	for _, o := range g.Offsets {
 		lines = append(lines, fmt.Sprintf("%s,%s,%d,%d", id, o.Topic, o.Partition, o.Offset))
 	}
 	return strings.Join(lines, "\n")
@@ -158,33 +122,28 @@ func groupDeleteOffsetsCommand() *command {
 				return cmdline.Usagef("this command needs --topic")
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				set, err := planning.PartitionsOf(ctx, a.Admin, topics)
+				partitions, err := planning.SortedPartitionsOf(ctx, a.Admin, topics)
 				if err != nil {
 					return err
 				}
-				resp, err := a.DeleteOffsets(ctx, args[0], set)
-				if err != nil {
-					return session.WrapFailure(err, "cannot delete offsets of group %s", args[0])
-				}
+				results, err := ops.PlanOffsetDeletion(args[0], partitions).Execute(ctx, a.AsClient(), ops.Confirmed)
 				type row struct {
 					Topic     string `json:"topic"`
 					Partition int32  `json:"partition"`
 				}
-				rows, errs, lines := []row{}, []error{}, []string{}
-				for _, topic := range set.Sorted() {
-					for _, p := range topic.Partitions {
-						if err := resp[topic.Topic][p]; err != nil {
-							errs = append(errs, session.WrapFailure(err, "cannot delete the offset of group %s in %s-%d", args[0], topic.Topic, p))
-							continue
-						}
-						rows = append(rows, row{topic.Topic, p})
-						lines = append(lines, fmt.Sprintf("deleted the offset of group %s in %s-%d", args[0], topic.Topic, p))
+				var rows []row
+				var lines []string
+				for i, p := range partitions {
+					if results[i].Outcome == ops.Done {
+						rows = append(rows, row{p.Topic, p.Partition})
+						lines = append(lines, fmt.Sprintf("deleted the offset of group %s in %s", args[0], p))
 					}
 				}
-				if len(rows) > 0 {
-					errs = append(errs, e.reportDone(map[string]any{"deleted": rows}, lines...))
+				e.printOutcomes(results.With(ops.Unknown))
+				if len(rows) == 0 {
+					return err
 				}
-				return errors.Join(errs...)
+				return errors.Join(err, e.reportDone(map[string]any{"deleted": rows}, lines...))
 			})
 		},
 	}

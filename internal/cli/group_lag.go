@@ -28,9 +28,7 @@ func (a *admin) groupLags(ctx context.Context, groups []ops.Group) (lags []group
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4)
 		defer cancel()
 	}
-	offsets := ops.FetchOffsets(ctx, ops.ForLag(a.AsClient()), groups...)
-	_ = ops.ReadLag(ctx, ops.ForLag(a.AsClient()), offsets...)
-	ops.ReadLagSeconds(ctx, a.AsClient(), offsets...)
+	offsets, _ := ops.ReadLags(ctx, a.AsClient(), ops.LagScope{}, groups...)
 	for _, g := range offsets {
 		totals := g.Totals()
 		lags = append(lags, groupLag{totals.Lag.Value(), totals.Details()})

@@ -2,8 +2,8 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 
@@ -11,7 +11,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 func groupResetCommand() *command {
@@ -33,7 +32,7 @@ func groupResetCommand() *command {
 				return nil
 			})
 			f.NotEmpty()
-			f.Bool(&o.allTopics, "all-topics", 0, "all topics for which the group has committed offsets")
+			f.Bool(&o.allTopics, "all-topics", 0, "all partitions of the topics for which the group has committed offsets")
 			f.Add("to", 0, "WHERE", "start, end or a Unix time, as in rpk; without topics it means --all-topics", func(s string) error {
 				o.isSeek = true
 				return seekTo(&o.ResetOptions, s)
@@ -103,40 +102,42 @@ func seekTo(o *planning.ResetOptions, where string) error {
 	return nil
 }
 
-func (e *env) resetOffsets(ctx context.Context, a *admin, g *ops.Group, topics []string, plan planning.ResetOptions, execute bool) error {
-	group := g.ID
-	if len(g.Members) > 0 {
-		return &session.Failure{What: "cannot reset the offsets of group " + group,
-			Why:    fmt.Sprintf("it has %s and is %s", ops.FormatCount(len(g.Members), "member"), g.State),
-			Advice: session.AdviceForCode(kerr.NonEmptyGroup)}
+func (e *env) resetOffsets(ctx context.Context, a *admin, g *ops.Group, topics []string, o planning.ResetOptions, execute bool) error {
+	if err := ops.RejectMembers(g); err != nil {
+		return err
 	}
-	moves, err := planning.PlanReset(ctx, a.Admin, g, topics, plan, e.Stdin)
+	plan, err := planning.PlanReset(ctx, a.Admin, g, topics, o, e.Stdin)
 	if err != nil {
 		return err
 	}
-	if len(moves) == 0 {
-		return &session.Failure{What: "nothing to reset", Why: "group " + group + " has committed no offsets",
+	if len(plan.Changes) == 0 {
+		return &session.Failure{What: "nothing to reset", Why: "group " + g.ID + " has committed no offsets",
 			Advice: "--topic names topics that the group has not read yet."}
 	}
-	t := newTable("TOPIC", ">PARTITION", ">FROM", ">TO", "")
-	for _, m := range moves {
-		t.addRow(m.Topic, formatNumber(m.Partition), session.OrDash(m.From), formatNumber(m.Offset), m.Note)
-	}
+	e.printPlanWarnings(plan.Warnings)
 	if !execute {
-		return e.show(moves, func(w io.Writer) error {
-			if err := t.writeTo(w); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-			return err
-		})
+		defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+		return e.showOffsetChanges(plan.Changes)
 	}
-	commit := ops.CommitOffsets
-	if g.Type == ops.ShareGroup {
-		commit = ops.SetShareOffsets
+	// If only some offsets have moved, the output has those, because it is the only record of where they were.
+	results, err := plan.Execute(ctx, a.AsClient(), ops.Confirmed)
+	var moved []ops.OffsetChange
+	for i, r := range results {
+		if r.Outcome == ops.Done {
+			moved = append(moved, plan.Changes[i])
+		}
 	}
-	if err := commit(ctx, a.AsClient(), group, moves); err != nil {
+	e.printOutcomes(results.With(ops.Unknown))
+	if len(moved) == 0 {
 		return err
 	}
-	return e.show(moves, t.writeTo)
+	return errors.Join(err, e.showOffsetChanges(moved))
+}
+
+func (e *env) showOffsetChanges(changes []ops.OffsetChange) error {
+	t := newTable("TOPIC", ">PARTITION", ">FROM", ">TO", "")
+	for _, c := range changes {
+		t.addRow(c.Topic, formatNumber(c.Partition), session.OrDash(c.From), formatNumber(c.Offset), c.Note)
+	}
+	return e.show(changes, t.writeTo)
 }

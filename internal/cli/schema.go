@@ -17,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -206,13 +207,17 @@ func schemaRegisterCommand() *command {
 				return err
 			}
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
-				made, err := registry.CreateSchema(ctx, args[0], s)
+				plan, err := ops.PlanSchemaRegistration(ctx, registry, args[0], s)
 				if err != nil {
-					return session.WrapFailure(err, "cannot register the schema")
+					return err
 				}
-				row := newSchemaRow(made)
+				if _, err := plan.Execute(ctx, nil, ops.Unconfirmed); err != nil {
+					return err
+				}
+				row := newSchemaRow(plan.Registered)
 				row.Schema = ""
-				return e.reportDone(row, fmt.Sprintf("subject %s has the schema as version %d, id %d", row.Subject, row.Version, row.ID))
+				return e.reportDone(row, fmt.Sprintf("subject %s has the schema as%s id %d", row.Subject,
+					textIf(row.Version > 0, fmt.Sprintf(" version %d,", row.Version)), row.ID))
 			})
 		},
 	}

@@ -81,7 +81,7 @@ func (c *fixture) topicVisits() []visit {
 		get(tiered+"/records", times("c-17", records)),
 		get(topic+"/records/0/0", has("c-17")),
 		get(tiered+"/records/0/0/value", times(recordValue, 1)),
-		get(topic+"/replay?record=0/0", has("Replay 1 record")),
+		get(topic+"/replay?record=0/0&target="+c.topics.name(0), has("Replay 1 record")),
 		{path: topic + "/download", form: url.Values{"record": {"0/0"}}, checks: []check{times("c-17", 1)}},
 		get(topic+"/delete-records", has("in %d partitions", c.partitionsEach)),
 		get(topic+"/write", has("0 to %d", c.partitionsEach-1)),

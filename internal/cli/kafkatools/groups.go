@@ -16,7 +16,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -154,26 +153,26 @@ func (o *consumerGroupsOptions) check(f *toolFlags) error {
 }
 
 func (e *env) kafkaDeleteGroups(ctx context.Context, a *admin, o *consumerGroupsOptions) error {
-	resp, err := a.DeleteGroups(ctx, o.groups...)
-	if err != nil && len(resp) == 0 {
-		return session.WrapFailure(err, "cannot delete groups")
-	}
+	results, err := ops.PlanGroupDeletion(ctx, a.AsClient(), o.groups...).Execute(ctx, a.AsClient(), ops.Confirmed)
 	var deleted, lines []string
-	for _, r := range resp.Sorted() {
-		if r.Err == nil {
-			deleted = append(deleted, r.Group)
-			continue
+	var failure error // Apache Kafka's tool exits with 0 after a rejection
+	for _, r := range results {
+		code, isRejected := errors.AsType[*kerr.Error](r.Err)
+		switch {
+		case r.Err == nil:
+			deleted = append(deleted, r.Subject)
+		case isRejected && code != kerr.GroupAuthorizationFailed:
+			lines = append(lines, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", r.Subject, code.Description))
+		default:
+			failure = errors.Join(failure, r.Err)
 		}
-		text := r.Err.Error()
-		var code *kerr.Error
-		if errors.As(r.Err, &code) {
-			text = code.Description
-		}
-		lines = append(lines, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", r.Group, text))
 	}
-	if len(lines) == 0 {
+	if err == nil {
 		fmt.Fprintf(e.Stdout, "Deletion of requested consumer groups ('%s') was successful.\n", strings.Join(deleted, "', '"))
 		return nil
+	}
+	if len(deleted)+len(lines) == 0 {
+		return failure
 	}
 	if err := e.printGroupsError("Deletion of some consumer groups failed:"); err != nil {
 		return err
@@ -182,28 +181,25 @@ func (e *env) kafkaDeleteGroups(ctx context.Context, a *admin, o *consumerGroups
 	if len(deleted) > 0 {
 		fmt.Fprintf(e.Stdout, "\nThese consumer groups were deleted successfully: '%s'\n", strings.Join(deleted, "', '"))
 	}
-	return nil
+	return failure
 }
 
 func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *consumerGroupsOptions) error {
 	if len(o.groups) != 1 || len(o.topics) == 0 {
 		return &cmdline.UsageError{Message: "--delete-offsets needs --group and --topic"}
 	}
-	set, err := planning.PartitionsOf(ctx, a.Admin, o.topics)
+	partitions, err := planning.SortedPartitionsOf(ctx, a.Admin, o.topics)
 	if err != nil {
 		return err
 	}
-	resp, err := a.DeleteOffsets(ctx, o.groups[0], set)
+	results, err := ops.PlanOffsetDeletion(o.groups[0], partitions).Execute(ctx, a.AsClient(), ops.Confirmed)
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		return e.printGroupsError("'%s' does not exist.", o.groups[0])
 	}
-	if err != nil {
-		return session.WrapFailure(err, "cannot delete offsets of group %s", o.groups[0])
+	if failed, ok := errors.AsType[*ops.Error](err); ok && failed.Topic == "" {
+		return err
 	}
-	failedSome := slices.ContainsFunc(set.Sorted(), func(t kadm.TopicPartitions) bool {
-		return slices.ContainsFunc(t.Partitions, func(p int32) bool { return resp[t.Topic][p] != nil })
-	})
-	if failedSome {
+	if err != nil {
 		if err := e.printGroupsError("Encountered some partition-level error, see the follow-up details."); err != nil {
 			return err
 		}
@@ -211,14 +207,12 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *consumerGroup
 		fmt.Fprintf(e.Stdout, "Request succeeded for deleting offsets from group %s.\n", o.groups[0])
 	}
 	var rows [][]string
-	for _, t := range set.Sorted() {
-		for _, p := range t.Partitions {
-			status := "Successful"
-			if err := resp[t.Topic][p]; err != nil {
-				status = "Error: " + err.Error()
-			}
-			rows = append(rows, []string{t.Topic, fmt.Sprint(p), status})
+	for i, p := range partitions {
+		status := "Successful"
+		if cause := errors.Unwrap(results[i].Err); cause != nil {
+			status = "Error: " + cause.Error()
 		}
+		rows = append(rows, []string{p.Topic, fmt.Sprint(p.Partition), status})
 	}
 	e.printTable([]string{"TOPIC", "PARTITION", "STATUS"}, rows)
 	return nil
@@ -237,25 +231,32 @@ func (e *env) kafkaResetOffsets(a *admin, o *consumerGroupsOptions) error {
 		return &cmdline.UsageError{Message: err.Error()}
 	}
 	plan.HasGroups = o.allGroups || len(o.groups) > 1
-	byGroup := map[string][]ops.OffsetChange{}
+	plan.OnlyCommitted = true
+	byGroup, plans := map[string][]ops.OffsetChange{}, map[string]*ops.ResetPlan{}
 	err := e.ForEach(o.groups, func(ctx context.Context, group string) error {
 		plan.Group = group
 		g, err := a.GroupToReset(ctx, group)
 		if err != nil {
 			return err
 		}
-		if len(g.Members) > 0 {
+		if ops.RejectMembers(g) != nil {
 			return e.printGroupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State)
 		}
 		if err := ops.RejectShareGroup(g); err != nil {
 			return err
 		}
-		byGroup[group], err = planning.PlanReset(ctx, a.Admin, g, o.topics, plan, e.Stdin)
+		if plans[group], err = planning.PlanReset(ctx, a.Admin, g, o.topics, plan, e.Stdin); err == nil {
+			byGroup[group] = plans[group].Changes
+		}
 		return err
 	})
 	if err == nil && o.execute {
 		err = e.ForEach(slices.Sorted(maps.Keys(byGroup)), func(ctx context.Context, group string) error {
-			return ops.CommitOffsets(ctx, a.AsClient(), group, byGroup[group])
+			results, err := plans[group].Execute(ctx, a.AsClient(), ops.Confirmed)
+			for _, line := range results.Lines() {
+				fmt.Fprintln(e.Stderr, session.EscapeControls(line))
+			}
+			return err
 		})
 	}
 	if err != nil {

@@ -5,15 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
 // Set sets the compatibility level in a registry. The error is a [Problem] if the registry rejects it.
 func (l Level) Set(ctx context.Context, registry *sr.Client) error {
-	err := registry.SetCompatibility(ctx, sr.SetCompatibility{Level: l.Level}, l.Subject)[0].Err
+	err := ops.SetCompatibility(ctx, registry, l.Subject, l.Level)
 	return registryError(l.At, "cannot set the compatibility of subject "+l.Subject, err)
 }
 
@@ -31,45 +31,15 @@ func (s *Schema) register(ctx context.Context, registry *sr.Client, asLatest boo
 			return err
 		}
 	}
-	_, err := registry.RegisterSchema(ctx, s.Subject, s.Schema, -1, -1)
+	_, err := ops.RegisterSchema(ctx, registry, s.Subject, s.Schema)
 	if err == nil && asLatest {
-		err = s.makeLatest(ctx, registry)
+		err = ops.MakeLatestSchema(ctx, registry, s.Subject, s.Schema)
 	}
 	err = registryError(s.At, "cannot register the schema in subject "+s.Subject, err)
 	if s.Suspended != nil {
 		err = errors.Join(err, s.Suspended.Set(ctx, registry))
 	}
 	return err
-}
-
-// makeLatest registers a schema of the subject once more, unless it is the latest. The version -1 asks for that.
-func (s *Schema) makeLatest(ctx context.Context, registry *sr.Client) error {
-	found, err := registry.LookupSchema(ctx, s.Subject, s.Schema)
-	if err != nil {
-		return err
-	}
-	if is, err := isLatest(ctx, registry, s.Subject, found.Version); is || err != nil {
-		return err
-	}
-	body := struct {
-		sr.Schema
-		Version int `json:"version"`
-	}{s.Schema, -1}
-	return registry.Do(ctx, http.MethodPost, "/subjects/"+url.PathEscape(s.Subject)+"/versions", body, &struct{}{})
-}
-
-// isLatest reports whether the latest version of a subject has the schema for which a lookup has found a version. If
-// several versions have a schema, a lookup may find any of them, but always the same.
-func isLatest(ctx context.Context, registry *sr.Client, subject string, found int) (bool, error) {
-	latest, err := registry.SchemaByVersion(ctx, subject, -1)
-	if err != nil || latest.Version == found {
-		return err == nil, err
-	}
-	same, err := registry.LookupSchema(ctx, subject, sr.Schema{Schema: latest.Schema.Schema, Type: latest.Type, References: latest.References})
-	if hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusUnprocessableEntity) {
-		return false, nil
-	}
-	return same.Version == found, err
 }
 
 // registryError does not wrap err, because a command would explain a network error as one of a Kafka connection.
@@ -85,10 +55,7 @@ func registryError(at Position, what string, err error) error {
 }
 
 // hasStatus reports whether err is a response of the registry with that HTTP status.
-func hasStatus(err error, status int) bool {
-	resp, ok := errors.AsType[*sr.ResponseError](err)
-	return ok && resp.StatusCode == status
-}
+func hasStatus(err error, status int) bool { return ops.RegistryStatus(err) == status }
 
 // askRegistry calls ask with a context that ends after c.Timeout.
 func askRegistry[T any](ctx context.Context, c *Cluster, ask func(context.Context) (T, error)) (T, error) {
@@ -139,11 +106,16 @@ func (c *Cluster) readDeclaredSchemas(ctx context.Context, d *Declaration, s *St
 			return Problem{declared.At, fmt.Sprintf("cannot look up the schema in subject %s: %v", declared.Subject, err)}
 		}
 		s.Registered[declared] = err == nil
+		if _, err := askRegistry(ctx, c, func(ctx context.Context) (any, error) {
+			return nil, ops.CheckSubject(ctx, c.Registry, declared.Subject)
+		}); err != nil {
+			return Problem{declared.At, err.Error()}
+		}
 		if err != nil || last[declared.Subject] != i {
 			continue
 		}
 		is, err := askRegistry(ctx, c, func(ctx context.Context) (bool, error) {
-			return isLatest(ctx, c.Registry, declared.Subject, found.Version)
+			return ops.IsLatestSchema(ctx, c.Registry, declared.Subject, found.Version)
 		})
 		if err != nil {
 			return Problem{declared.At, fmt.Sprintf("cannot read the latest version of subject %s: %v", declared.Subject, err)}

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -59,7 +60,11 @@ func TestLagOfEveryTypeOfGroup(t *testing.T) {
 	b, client := startWithOrders(t)
 	ctx := t.Context()
 	for _, id := range []string{ops.ClassicGroup, ops.ConsumerGroup, ops.StreamsGroup} {
-		if err := ops.CommitOffsets(ctx, client, id, []ops.OffsetChange{{Topic: "orders", Offset: 1}}); err != nil {
+		plan, err := ops.PlanReset(ctx, client, &ops.Group{ID: id}, ops.Reset{Method: ops.ToListed, Offsets: map[protocol.TopicPartition]int64{{Topic: "orders"}: 1}})
+		if err == nil {
+			_, err = plan.Execute(ctx, client, ops.Confirmed)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -94,7 +99,7 @@ func TestLagOfEveryTypeOfGroup(t *testing.T) {
 		if g.Err != nil || g.Totals().Lag.Value() != 2 {
 			t.Errorf("%s: %+v", g.Group.ID, g)
 		}
-		_, err := ops.PlanReset(ctx, client, g, ops.Reset{Partitions: []protocol.TopicPartition{{Topic: "orders"}}})
+		_, err := ops.PlanReset(ctx, client, g.Group, ops.Reset{Partitions: []protocol.TopicPartition{{Topic: "orders"}}})
 		if err != nil {
 			t.Errorf("%s: the plan of a reset: %v", g.Group.ID, err)
 		}
@@ -114,11 +119,20 @@ func TestGroupIsMissingOnlyIfEveryTypeSaysSo(t *testing.T) {
 }
 
 func TestCommitReportsEachPartitionThatFails(t *testing.T) {
-	_, client := startWithOrders(t)
-	err := ops.CommitOffsets(t.Context(), client, "g", []ops.OffsetChange{{Topic: "missing", Offset: 1}, {Topic: "orders", Offset: 2}})
+	b, client := startWithOrders(t)
+	b.CreateTopics(brokertest.Topic{Name: "missing", Partitions: 1})
+	plan, err := ops.PlanReset(t.Context(), client, &ops.Group{ID: "g"},
+		ops.Reset{Method: ops.ToListed, Offsets: map[protocol.TopicPartition]int64{{Topic: "missing"}: 0, {Topic: "orders"}: 2}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kadm.NewClient(newClient(t, b)).DeleteTopic(t.Context(), "missing"); err != nil {
+		t.Fatal(err)
+	}
+	results, err := plan.Execute(t.Context(), client, ops.Confirmed)
 	var failed *ops.Error
-	if !errors.As(err, &failed) || failed.Topic != "missing" || !errors.Is(err, kerr.UnknownTopicOrPartition) {
-		t.Errorf("the error is %v", err)
+	if !errors.As(err, &failed) || failed.Topic != "missing" || results[0].Outcome != ops.NotDone || results[1].Outcome != ops.Done {
+		t.Errorf("the results are %v", results)
 	}
 	if g := ops.FetchOffsets(t.Context(), client, ops.Group{ID: "g"})[0]; len(g.Positions) != 1 || g.Positions[0].Committed != 2 {
 		t.Errorf("the offsets are %+v", g)

@@ -1,11 +1,10 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -95,16 +94,11 @@ func (a *Admin) DescribeGroup(ctx context.Context, name string) (d GroupDescript
 
 // GroupOffsets returns one entry for each partition that has a committed offset or is assigned to one of g.Members.
 func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, totals LagTotals, err error) {
-	offsets := FetchOffsets(ctx, ForLag(a.AsClient()), *g)[0]
-	if offsets.Err != nil {
-		return nil, totals, offsets.Err
+	lags, err := ReadLags(ctx, a.AsClient(), LagScope{}, *g)
+	offsets, owners := lags[0], g.Owners()
+	if err := cmp.Or(offsets.Err, wrapError(err, "cannot list the end offsets of the partitions of group %s", g.ID)); err != nil {
+		return nil, totals, err
 	}
-	owners := g.Owners()
-	offsets.Include(slices.Collect(maps.Keys(owners)))
-	if err := ReadLag(ctx, ForLag(a.AsClient()), offsets); err != nil {
-		return nil, totals, wrapError(err, "cannot list the end offsets of the partitions of group %s", g.ID)
-	}
-	ReadLagSeconds(ctx, a.AsClient(), offsets)
 	all = []GroupOffset{}
 	for _, p := range offsets.Positions {
 		o := GroupOffset{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, Start: p.Start, End: p.End, Lag: p.Lag, Metadata: p.Metadata}
@@ -113,7 +107,7 @@ func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, 
 			o.LeaderEpoch = p.leaderEpoch
 		}
 		if p.Lag >= 0 && p.Err == nil {
-			o.DeletedUnread, o.BeyondEnd = max(0, p.Lag-p.Unread), max(0, p.Committed-p.End)
+			o.DeletedUnread, o.BeyondEnd = p.DeletedUnread(), max(0, p.Committed-p.End)
 		}
 		if m := owners[p.TopicPartition]; m != nil {
 			o.MemberID, o.ClientID, o.Host = m.ID, m.ClientID, m.Host

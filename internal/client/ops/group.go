@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -60,8 +62,8 @@ func (m *Member) Subscribed() []string {
 	return slices.Clone(m.topics)
 }
 
-// ListGroups lists the groups of all coordinators, sorted by id, with an error for each broker that does not respond. An
-// empty list of states or types matches all groups.
+// ListGroups lists the groups of all coordinators, sorted by id, with an error for each broker that sends no list. Each
+// wraps a [BrokerError]. An empty list of states or types matches all groups. See also [CheckCoordinators].
 func ListGroups(ctx context.Context, client Client, states, types []string) (listed []Group, errs []error) {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, types
@@ -71,7 +73,7 @@ func ListGroups(ctx context.Context, client Client, states, types []string) (lis
 			err = kerr.ErrorForCode(shard.Resp.(*kmsg.ListGroupsResponse).ErrorCode)
 		}
 		if err != nil {
-			errs = append(errs, wrapError(err, "cannot list groups%s", ofBrokerSuffix(shard.Meta.NodeID)))
+			errs = append(errs, wrapError(&BrokerError{shard.Meta.NodeID, err}, "cannot list groups%s", ofBrokerSuffix(shard.Meta.NodeID)))
 			continue
 		}
 		for _, g := range shard.Resp.(*kmsg.ListGroupsResponse).Groups {
@@ -79,7 +81,49 @@ func ListGroups(ctx context.Context, client Client, states, types []string) (lis
 		}
 	}
 	slices.SortFunc(listed, func(a, b Group) int { return strings.Compare(a.ID, b.ID) })
-	return listed, errs
+	// Two brokers can list a group while its coordinator moves.
+	return slices.CompactFunc(listed, func(a, b Group) bool { return a.ID == b.ID }), errs
+}
+
+// BrokerError is the reason why the part of one broker is missing from a list.
+type BrokerError struct {
+	Broker int32 // negative if not even the brokers are known
+	Err    error
+}
+
+// Error implements error.
+func (e *BrokerError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *BrokerError) Unwrap() error { return e.Err }
+
+// CheckCoordinators returns an error if it finds that some groups have no coordinator. [ListGroups] does not ask a fenced broker.
+// If no other broker could take over its groups, the list lacks them although each request has succeeded.
+func CheckCoordinators(ctx context.Context, client Client) error {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.EndpointType, req.IncludeFencedBrokers = 1, true
+	cluster, err := request[*kmsg.DescribeClusterResponse](ctx, client, req)
+	if err != nil || !slices.ContainsFunc(cluster.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.IsFenced }) {
+		return nil //nolint:nilerr // Old brokers lack this request, and their lists are still useful.
+	}
+	// A request that names the topic would record a denial for a user who may not describe it.
+	m, err := allTopics(ctx, client)
+	if err != nil {
+		return err
+	}
+	var down []int32
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			if p.Leader < 0 && orEmpty(t.Topic) == metadata.OffsetsTopic {
+				down = append(down, p.Replicas...)
+			}
+		}
+	}
+	if len(down) == 0 {
+		return nil
+	}
+	return &Error{Op: "cannot list all groups",
+		Reason: "some have no coordinator until the return of " + incident.NameBrokers(slices.Compact(slices.Sorted(slices.Values(down))))}
 }
 
 func ofBrokerSuffix(id int32) string {
@@ -92,6 +136,9 @@ func ofBrokerSuffix(id int32) string {
 // DescribeGroup returns the state and the members of a group of any type. If there is no such group, the error wraps
 // kerr.GroupIDNotFound; brokers before Kafka 4.0 report a classic group in the state Dead instead.
 //
+// Brokers hide the state and the members of a newer group if it reads a topic that the user may not describe. The error then wraps
+// kerr.TopicAuthorizationFailed, and comes with a group that has its type and its coordinator.
+//
 // Each type has its own request, which returns GROUP_ID_NOT_FOUND for the other types. DescribeGroups comes first, because
 // every broker serves it, and its response names the coordinator for the other three.
 func DescribeGroup(ctx context.Context, client Client, id string) (*Group, error) {
@@ -100,8 +147,15 @@ func DescribeGroup(ctx context.Context, client Client, id string) (*Group, error
 	if !errors.Is(classicErr, kerr.GroupIDNotFound) && g.State != "Dead" {
 		return g.orError(classicErr)
 	}
-	for _, describe := range []func(context.Context, Client) error{g.describeConsumer, g.describeShare, g.describeStreams} {
-		err := describe(ctx, client)
+	for _, kind := range []struct {
+		name     string
+		describe func(context.Context, Client) error
+	}{{ConsumerGroup, g.describeConsumer}, {ShareGroup, g.describeShare}, {StreamsGroup, g.describeStreams}} {
+		err := kind.describe(ctx, client)
+		if errors.Is(err, kerr.TopicAuthorizationFailed) {
+			g.setType(kind.name, "", "")
+			return g, wrapError(err, "cannot describe group %s", id)
+		}
 		if !errors.Is(err, kerr.GroupIDNotFound) && !errors.Is(err, kerr.UnsupportedVersion) {
 			return g.orError(err)
 		}

@@ -37,8 +37,16 @@ func newPosition(name protocol.TopicPartition) Position {
 	return Position{TopicPartition: name, Committed: -1, Start: -1, End: -1, Lag: -1, Unread: -1, LagSeconds: -1}
 }
 
-// firstUnread returns the offset at which the group goes on reading, or -1 if it is not known.
-func (p *Position) firstUnread() int64 { return max(p.Committed, p.Start) }
+// FirstUnread returns the first offset in the log that the group has not committed, or -1 if it is not known.
+func (p *Position) FirstUnread() int64 { return max(p.Committed, p.Start) }
+
+// DeletedUnread returns the part of Lag that is no longer in the log.
+func (p *Position) DeletedUnread() int64 {
+	if p.Lag < 0 || p.Err != nil {
+		return 0
+	}
+	return max(0, p.Lag-p.Unread)
+}
 
 // setLag records the offsets of the log, and computes the lag from them.
 func (p *Position) setLag(start, end ListedOffset) {
@@ -53,7 +61,7 @@ func (p *Position) setLag(start, end ListedOffset) {
 	if p.Lag < 0 && p.Committed >= 0 { // the coordinator of a share group has reported the lag already
 		p.Lag = max(0, p.End-p.Committed)
 	}
-	if first := p.firstUnread(); first >= 0 {
+	if first := p.FirstUnread(); first >= 0 {
 		p.Unread = max(0, p.End-first)
 	}
 	if p.Lag >= 0 {
@@ -65,7 +73,7 @@ func (p *Position) setLag(start, end ListedOffset) {
 type GroupOffsets struct {
 	Group     *Group
 	Positions []Position // Invariant: sorted by topic and partition
-	Err       error      // why the group's offsets could not be read; Positions is empty then
+	Err       error      // why the group's offsets could not be read; Positions must not be used then
 }
 
 // Find returns the group's position in a partition. If the group has none there, its Committed is -1.
@@ -88,6 +96,23 @@ func (g *GroupOffsets) Include(partitions []protocol.TopicPartition) {
 	g.Positions = slices.CompactFunc(g.Positions, func(a, b Position) bool { return a.TopicPartition == b.TopicPartition })
 }
 
+// Topics returns the topics of the positions, sorted.
+func (g *GroupOffsets) Topics() (topics []string) {
+	for i := range g.Positions {
+		if i == 0 || g.Positions[i-1].Topic != g.Positions[i].Topic {
+			topics = append(topics, g.Positions[i].Topic)
+		}
+	}
+	return topics
+}
+
+// includeWholeTopics adds a position for each other partition of the group's topics.
+func (g *GroupOffsets) includeWholeTopics(ctx context.Context, client Client) error {
+	all, err := PartitionsOf(ctx, client, g.Topics())
+	g.Include(all)
+	return err
+}
+
 func (g *GroupOffsets) sort() {
 	slices.SortStableFunc(g.Positions, func(a, b Position) int { return compareTopicPartitions(a.TopicPartition, b.TopicPartition) })
 }
@@ -96,6 +121,11 @@ func (g *GroupOffsets) sort() {
 type LagTotals struct {
 	Lag, Unread Total
 	Seconds     Total // the highest
+
+	DeletedUnread int64 // the part of Lag that is no longer in the log
+	// Uncommitted counts the offsets of the partitions without a committed offset. They are no part of Lag, because only the
+	// consumer knows whether it begins at their start or at their end.
+	Uncommitted int64
 }
 
 // Totals returns the totals of the partitions in which the group has, or may have, a committed offset.
@@ -105,6 +135,9 @@ func (g *GroupOffsets) Totals() (t LagTotals) {
 			t.Lag.Add(p.Lag)
 			t.Unread.Add(p.Unread)
 			t.Seconds.Raise(p.LagSeconds)
+			t.DeletedUnread += p.DeletedUnread()
+		} else {
+			t.Uncommitted += max(0, p.Unread)
 		}
 	}
 	return t
@@ -121,6 +154,36 @@ type LagDetails struct {
 // Details returns the totals for JSON.
 func (t LagTotals) Details() LagDetails {
 	return LagDetails{t.Seconds.Value(), t.Lag.IsPartial(), t.Seconds.IsPartial()}
+}
+
+// LagScope selects the partitions of [ReadLags]. The zero value selects those with a committed offset or a member.
+type LagScope struct {
+	HasTopic func(string) bool // nil for all topics
+	// WholeTopics adds the other partitions of these topics. A consumer that fails at the first record of a partition commits
+	// nothing there, and is no member after it has exited.
+	WholeTopics bool
+}
+
+// ReadLags returns the positions of groups with their lag in records and in time, in the order of groups. It is the source of
+// every lag that the commands and the console show. A group or a position that is not known has its own error. The error of
+// ReadLags is that of [ReadLag].
+func ReadLags(ctx context.Context, client Client, scope LagScope, groups ...Group) ([]*GroupOffsets, error) {
+	all := FetchOffsets(ctx, ForLag(client), groups...)
+	for _, g := range all {
+		if g.Err != nil {
+			continue
+		}
+		g.Include(slices.Collect(maps.Keys(g.Group.Owners())))
+		if scope.HasTopic != nil {
+			g.Positions = slices.DeleteFunc(g.Positions, func(p Position) bool { return !scope.HasTopic(p.Topic) })
+		}
+		if scope.WholeTopics {
+			g.Err = g.includeWholeTopics(ctx, client)
+		}
+	}
+	err := ReadLag(ctx, ForLag(client), all...)
+	ReadLagSeconds(ctx, client, all...)
+	return all, err
 }
 
 // FetchOffsets reads the committed offsets of groups, with one request to each coordinator. It returns one entry for each

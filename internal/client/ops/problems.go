@@ -12,6 +12,7 @@ type Symptoms struct {
 	NoQuorum     bool
 	Down         []int32 // brokers that are fenced or do not respond
 	VotersBehind []int32
+	Unreported   []int32 // brokers that run, but have not sent their incidents
 	// A partition is counted once, in the first of these that fits.
 	Leaderless  PartitionTally
 	Offline     PartitionTally
@@ -26,6 +27,7 @@ func (s *State) Symptoms() (seen Symptoms) {
 			seen.Down = append(seen.Down, b.ID)
 		}
 	}
+	seen.Unreported = s.Unreported
 	seen.NoQuorum = s.Quorum != nil && s.Quorum.Leader < 0
 	if s.Quorum != nil && !seen.NoQuorum {
 		for _, v := range s.Quorum.Voters {
@@ -76,6 +78,10 @@ func Problems(reported []incident.Incident, seen Symptoms) []incident.Incident {
 			add(incident.Incident{Kind: incident.KindBroker, Key: key, Headline: fmt.Sprintf("Broker %d is down or does not respond", id),
 				Advice: "start it; its log says why it stopped"})
 		}
+	}
+	if len(seen.Unreported) > 0 {
+		all = append(all, incident.Incident{Kind: incident.KindUnchecked, Key: "unreported", Advice: "ask again; if this stays, read the log there",
+			Headline: "The problems of " + incident.NameBrokers(seen.Unreported) + " are not known"})
 	}
 	for _, id := range seen.VotersBehind {
 		add(incident.VoterBehind(id))

@@ -23,3 +23,9 @@ func TestSymptomsAddOnlyWhatTheBrokersHaveNotReported(t *testing.T) {
 		t.Errorf("got %q, want %q", headlines, want)
 	}
 }
+
+func TestBrokerWithoutAReportIsAProblem(t *testing.T) {
+	if all := Problems(nil, (&State{Unreported: []int32{2}}).Symptoms()); len(all) != 1 || all[0].Headline != "The problems of broker 2 are not known" {
+		t.Errorf("the problems are %+v", all)
+	}
+}

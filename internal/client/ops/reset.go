@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -31,11 +30,16 @@ const (
 
 // Reset describes the new offsets of a group.
 type Reset struct {
-	Partitions []protocol.TopicPartition // none may be named twice
+	// Partitions may name none twice. If it is empty, the reset is for all topics in which the group has committed. ToListed
+	// ignores it.
+	Partitions []protocol.TopicPartition
 	Method     ResetMethod
 	Offset     int64
 	Time       time.Time
 	Offsets    map[protocol.TopicPartition]int64
+
+	OnlyCommitted  bool // a reset of all topics leaves out the partitions without a committed offset, as Apache Kafka's tool does
+	SkipsUnchanged bool // an offset that stays the same is not committed again
 }
 
 // OffsetChange is the old and the new committed offset of one partition.
@@ -55,15 +59,36 @@ func RejectShareGroup(g *Group) error {
 	return nil
 }
 
-// PlanReset computes the new offset of each partition of a reset, clamped to the start and end of its log. The result is
-// sorted by topic and partition, and includes offsets that stay the same. PlanReset changes nothing; see [CommitOffsets]
-// and [SetShareOffsets].
+// RejectMembers returns an error for a group that has members. It wraps kerr.NonEmptyGroup.
+func RejectMembers(g *Group) error {
+	if len(g.Members) == 0 {
+		return nil
+	}
+	return &Error{Op: "cannot reset the offsets of group " + g.ID, Err: kerr.NonEmptyGroup,
+		Reason: fmt.Sprintf("it has %s and is %s", FormatCount(len(g.Members), "member"), g.State)}
+}
+
+// WarnSkipsRecords is the warning of a reset that moves a group past records that it has not read.
+const WarnSkipsRecords WarningKind = "skips-records"
+
+// ResetPlan is the plan of a reset. It is outdated if one of its partitions gets another committed offset.
+type ResetPlan struct {
+	Plan
+	Changes []OffsetChange // one for each effect; sorted by topic and partition
+}
+
+// PlanReset computes the new offset of each partition of a reset, clamped to the start and end of its log. A group with
+// members gets a plan too, whose execution fails; see [RejectMembers].
 //
 // It fails if an offset of any partition cannot be listed. Otherwise a missing response would look like "all records are
 // older", and the group would skip everything that it has not read.
-func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Reset) ([]OffsetChange, error) {
+func PlanReset(ctx context.Context, client Client, g *Group, r Reset) (*ResetPlan, error) {
+	current := FetchOffsets(ctx, client, *g)[0]
 	if current.Err != nil {
 		return nil, current.Err
+	}
+	if err := r.selectPartitions(ctx, client, current); err != nil {
+		return nil, err
 	}
 	// The ends are listed before the time is looked up, so a record that arrives between the two requests is not skipped.
 	starts := ListOffsets(ctx, client, r.Partitions, EarliestOffset)
@@ -72,7 +97,8 @@ func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Rese
 	if r.Method == ToTime {
 		atTime = ListOffsets(ctx, client, r.Partitions, max(r.Time.UnixMilli(), 0)) // negative timestamps have special meanings
 	}
-	var changes []OffsetChange
+	plan, skipped := &ResetPlan{}, int64(0)
+	var effects []Effect
 	for _, name := range slices.SortedFunc(slices.Values(r.Partitions), compareTopicPartitions) {
 		if err := cmp.Or(starts[name].Err, ends[name].Err, atTime[name].Err); err != nil {
 			return nil, &Error{Op: "cannot list offsets of " + name.String(), Err: err, Topic: name.Topic}
@@ -84,9 +110,56 @@ func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Rese
 		if err != nil {
 			return nil, err
 		}
-		changes = append(changes, change)
+		if r.SkipsUnchanged && change.Offset == change.From {
+			continue
+		}
+		if p.Committed >= 0 {
+			skipped += max(0, change.Offset-p.FirstUnread())
+		}
+		plan.Changes = append(plan.Changes, change)
+		plan.dependOn(change.From)
+		effects = append(effects, Effect{g.ID, fmt.Sprintf("move group %s to offset %d of %s", g.ID, change.Offset, name)})
 	}
-	return changes, nil
+	if skipped > 0 {
+		plan.Warnings = append(plan.Warnings, Warning{Kind: WarnSkipsRecords, Subject: g.ID,
+			Text: fmt.Sprintf("group %s skips up to %s that it has not read", g.ID, FormatCount(int(skipped), "record"))})
+	}
+	plan.addStep(effects, func(ctx context.Context, client Client) (errs []error) {
+		if err := RejectMembers(g); err != nil {
+			return slices.Repeat([]error{err}, len(effects))
+		}
+		if g.Type == ShareGroup {
+			return setShareOffsets(ctx, client, g.ID, plan.Changes)
+		}
+		for _, part := range SplitCommit(g.ID, plan.Changes) {
+			errs = append(errs, commitOnce(ctx, client, g.ID, part)...)
+		}
+		return errs
+	})
+	return plan, nil
+}
+
+// selectPartitions completes r.Partitions.
+func (r *Reset) selectPartitions(ctx context.Context, client Client, current *GroupOffsets) error {
+	if r.Method == ToListed {
+		r.Partitions = slices.Collect(maps.Keys(r.Offsets))
+		return nil
+	}
+	if len(r.Partitions) > 0 {
+		return nil
+	}
+	// In a partition that the reset leaves out, the consumer begins where its auto.offset.reset says. By default that is the
+	// end, so a group that is to read its topics again would miss that partition. A relative method has nothing to begin with there.
+	isRelative := r.Method == ToCurrent || r.Method == ShiftBy
+	if !r.OnlyCommitted && !isRelative {
+		if err := current.includeWholeTopics(ctx, client); err != nil {
+			return err
+		}
+	}
+	for _, p := range current.Positions {
+		r.Partitions = append(r.Partitions, p.TopicPartition)
+	}
+	return nil
 }
 
 // newOffset computes the new offset of one partition. atTime is the leader's response for r.Time. It does no I/O.
@@ -126,25 +199,12 @@ func (r *Reset) newOffset(p Position, atTime int64) (OffsetChange, error) {
 	return c, nil
 }
 
-// CommitOffsets commits new offsets without joining the group. The coordinator rejects such a commit while the group has
-// members. The error joins one [Error] for each partition that failed; the other offsets are committed. Offsets that do not fit into
-// one commit take several; see [SplitCommit].
-func CommitOffsets(ctx context.Context, client Client, group string, changes []OffsetChange) error {
-	var errs []error
-	for _, part := range SplitCommit(group, changes) {
-		errs = append(errs, commitOnce(ctx, client, group, part))
-	}
-	return errors.Join(errs...)
-}
-
-// SetShareOffsets sets the start offsets of a share group without members (KIP-932). It creates the group if that does not exist.
-// The error joins one [Error] for each partition that failed.
-func SetShareOffsets(ctx context.Context, client Client, group string, changes []OffsetChange) error {
+// setShareOffsets sets the start offsets of a share group without members (KIP-932). It creates the group if that does not exist.
+func setShareOffsets(ctx context.Context, client Client, group string, changes []OffsetChange) []error {
 	byTopic := map[string][]kmsg.AlterShareGroupOffsetsRequestTopicPartition{}
 	results := map[protocol.TopicPartition]error{}
 	for _, c := range changes {
 		byTopic[c.Topic] = append(byTopic[c.Topic], kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: c.Partition, StartOffset: c.Offset})
-		results[protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}] = errNoResponse
 	}
 	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 	req.GroupID = group
@@ -156,14 +216,14 @@ func SetShareOffsets(ctx context.Context, client Client, group string, changes [
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return wrapError(err, "cannot set the offsets of share group %s", group)
+		return slices.Repeat([]error{wrapError(err, "cannot set the offsets of share group %s", group)}, len(changes))
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			results[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = kerr.ErrorForCode(p.ErrorCode)
 		}
 	}
-	return joinCommitErrors(group, results)
+	return commitErrors(group, changes, results)
 }
 
 const (
@@ -191,20 +251,23 @@ func SplitCommit(group string, changes []OffsetChange) (parts [][]OffsetChange) 
 	return parts
 }
 
-func commitOnce(ctx context.Context, client Client, group string, changes []OffsetChange) error {
+// commitOnce commits offsets without joining the group. The coordinator rejects that while the group has members.
+func commitOnce(ctx context.Context, client Client, group string, changes []OffsetChange) []error {
+	failAll := func(err error) []error {
+		return slices.Repeat([]error{wrapError(err, "cannot commit offsets of group %s", group)}, len(changes))
+	}
 	byTopic := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
 	results := map[protocol.TopicPartition]error{}
 	for _, c := range changes {
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
 		p.Partition, p.Offset = c.Partition, c.Offset
 		byTopic[c.Topic] = append(byTopic[c.Topic], p)
-		results[protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}] = errNoResponse
 	}
 
 	// Since version 10, requests and responses name topics by id. The request gets both, for any version.
 	topics, err := describeTopics(ctx, client, slices.Sorted(maps.Keys(byTopic)))
 	if err != nil {
-		return wrapError(err, "cannot commit offsets of group %s", group)
+		return failAll(err)
 	}
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = group
@@ -223,7 +286,7 @@ func commitOnce(ctx context.Context, client Client, group string, changes []Offs
 	if len(req.Topics) > 0 {
 		resp, _, err := requestForGroup[*kmsg.OffsetCommitResponse](ctx, client, req)
 		if err != nil {
-			return wrapError(err, "cannot commit offsets of group %s", group)
+			return failAll(err)
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
@@ -231,15 +294,21 @@ func commitOnce(ctx context.Context, client Client, group string, changes []Offs
 			}
 		}
 	}
-	return joinCommitErrors(group, results)
+	return commitErrors(group, changes, results)
 }
 
-func joinCommitErrors(group string, results map[protocol.TopicPartition]error) error {
-	var errs []error
-	for _, name := range slices.SortedFunc(maps.Keys(results), compareTopicPartitions) {
-		if err := results[name]; err != nil {
-			errs = append(errs, &Error{Op: fmt.Sprintf("cannot commit the offset of group %s in %s", group, name), Err: err, Topic: name.Topic})
-		}
+func commitErrors(group string, changes []OffsetChange, results map[protocol.TopicPartition]error) (errs []error) {
+	for _, c := range changes {
+		errs = append(errs, partitionError("commit", group, protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}, results))
 	}
-	return errors.Join(errs...)
+	return errs
+}
+
+// partitionError returns the result of a change of one offset. A partition that is missing from the response is no success.
+func partitionError(verb, group string, name protocol.TopicPartition, results map[protocol.TopicPartition]error) error {
+	err, isListed := results[name]
+	if isListed && err == nil {
+		return nil
+	}
+	return &Error{Op: fmt.Sprintf("cannot %s the offset of group %s in %s", verb, group, name), Err: cmp.Or(err, errNoResponse), Topic: name.Topic}
 }

@@ -27,7 +27,8 @@ type State struct {
 	DrainedKnown     bool
 	ReassignmentRate int64               // bytes per second that each broker may copy; 0 if there is no limit, or it is not known
 	Incidents        []incident.Incident // what the brokers report; see Problems
-	IncidentsErr     error               // why no broker has reported, and so none has checked the controller; see [Cluster.Incidents]
+	IncidentsErr     error               // why no broker has reported, and so none has checked the controller
+	Unreported       []int32             // the live brokers that have not reported, if others have
 	MinISRErr        error               // the denial for which some partitions have the MinISR 0; only [Cluster.StateToShow] sets it
 }
 
@@ -128,7 +129,7 @@ func (c *Cluster) StateToShow(ctx context.Context) (*State, error) {
 	if s.Brokers, newest, err = c.listAndProbeBrokers(ctx, s.Quorum); err != nil {
 		return nil, err
 	}
-	s.Incidents, s.IncidentsErr = c.Incidents(ctx, s.Brokers)
+	c.readIncidents(ctx, s)
 	s.Cordoned = c.cordonedBrokers(ctx, s.Brokers)
 	if err := c.readPartitions(ctx, newest, s); err != nil {
 		return nil, err

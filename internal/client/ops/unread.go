@@ -46,7 +46,7 @@ func CountUnread(ctx context.Context, client *kgo.Client, positions []Position) 
 		if listed.Err != nil {
 			return RecordCount{}, wrapError(listed.Err, "cannot count the records of %s", p.TopicPartition)
 		}
-		first := p.firstUnread()
+		first := p.FirstUnread()
 		border := min(max(listed.Offset, first), p.End)
 		stableRanges = append(stableRanges, records.Range{Topic: p.Topic, Partition: p.Partition, Start: first, End: border})
 		unstableRanges = append(unstableRanges, records.Range{Topic: p.Topic, Partition: p.Partition, Start: border, End: p.End})

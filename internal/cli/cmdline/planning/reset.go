@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -30,6 +29,8 @@ type ResetOptions struct {
 	time      time.Time // parsed from datetime or duration
 	Group     string    // if the file has several groups, only the lines of this group are used
 	HasGroups bool      // the file has several groups
+
+	OnlyCommitted bool // see [ops.Reset]
 }
 
 // CountMethods returns how many methods of choosing offsets are set.
@@ -67,15 +68,12 @@ func (p *ResetOptions) chosenMethod() ops.Reset {
 }
 
 // PlanReset selects the partitions that the flags name, and plans their new offsets.
-func PlanReset(ctx context.Context, a *ops.Admin, g *ops.Group, topics []string, plan ResetOptions, stdin io.Reader) ([]ops.OffsetChange, error) {
-	current := ops.FetchOffsets(ctx, a.AsClient(), *g)[0]
-	if current.Err != nil {
-		return nil, current.Err
-	}
-	reset := plan.chosenMethod()
+func PlanReset(ctx context.Context, a *ops.Admin, g *ops.Group, topics []string, o ResetOptions, stdin io.Reader) (_ *ops.ResetPlan, err error) {
+	reset := o.chosenMethod()
+	reset.OnlyCommitted = o.OnlyCommitted
 	switch {
-	case plan.File != "":
-		fromFile, err := ReadResetFile(&plan, stdin)
+	case o.File != "":
+		fromFile, err := ReadResetFile(&o, stdin)
 		if err != nil {
 			return nil, err
 		}
@@ -84,21 +82,23 @@ func PlanReset(ctx context.Context, a *ops.Admin, g *ops.Group, topics []string,
 				reset.Offsets[protocol.TopicPartition{Topic: topic, Partition: p}] = offset
 			}
 		}
-		reset.Partitions = slices.Collect(maps.Keys(reset.Offsets))
 	case len(topics) > 0:
-		set, err := PartitionsOf(ctx, a, topics)
-		if err != nil {
+		if reset.Partitions, err = SortedPartitionsOf(ctx, a, topics); err != nil {
 			return nil, err
 		}
-		set.Each(func(topic string, p int32) {
-			reset.Partitions = append(reset.Partitions, protocol.TopicPartition{Topic: topic, Partition: p})
-		})
-	default:
-		for _, p := range current.Positions {
-			reset.Partitions = append(reset.Partitions, p.TopicPartition)
+	}
+	return ops.PlanReset(ctx, a.AsClient(), g, reset)
+}
+
+// SortedPartitionsOf is [PartitionsOf] as a list, which is sorted by topic and partition.
+func SortedPartitionsOf(ctx context.Context, a *ops.Admin, specs []string) (all []protocol.TopicPartition, _ error) {
+	set, err := PartitionsOf(ctx, a, specs)
+	for _, t := range set.Sorted() {
+		for _, p := range t.Partitions {
+			all = append(all, protocol.TopicPartition{Topic: t.Topic, Partition: p})
 		}
 	}
-	return ops.PlanReset(ctx, a.AsClient(), current, reset)
+	return all, err
 }
 
 // ReadResetFile reads a file of new offsets. The file is either the JSON output of a dry run, or Kafka's CSV: lines of

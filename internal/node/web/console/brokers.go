@@ -61,7 +61,7 @@ func (v *pageRequest) brokersPage() error {
 	if err != nil {
 		return err
 	}
-	v.askIncidents(info) // finds the brokers that do not respond
+	v.findSilent(info)
 	p := &brokersPage{Cluster: info}
 	responses := v.queryStats(info, statsapi.Question{Broker: true, Size: true})
 	for _, b := range info.Brokers {

@@ -56,7 +56,7 @@ func TestBrowserInAnOutage(t *testing.T) {
 	source.Stop()
 	brokers[2].Stop()
 	p.until("/", "partitions are under-replicated", `A mirror does not copy everything: <span class="chip">brokers 1 and 2<`)
-	look("outage", "/", "barnabas cluster drain 3 --execute", "barnabas mirror describe east")
+	look("outage", "/", "first add a broker", "barnabas cluster drain 3 --execute", "barnabas mirror describe east")
 	look("outage-mirrors", "/mirrors", "not copying")
 	look("outage-topics", "/topics", "6 partitions under-replicated")
 	look("outage-topic", "/topics/clicks?tab=partitions", "not in sync on broker 3")

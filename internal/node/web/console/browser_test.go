@@ -105,7 +105,7 @@ func watchLag(t *testing.T, alice *tab, c *kgo.Client) {
 		t.Errorf("the sample under the pointer is %q", sample)
 	}
 	alice.visit("/")
-	alice.wants("Written", "Lag", "Under-replicated partitions", "Fullest disk", "Groups that are furthest behind")
+	alice.wants("Written", "Lag", "Under-replicated or offline partitions", "Fullest disk", "Groups that are furthest behind")
 	alice.size(1180, 640, false) // without the test's data directory
 	alice.picture("overview")
 	alice.size(1180, 720, false)
@@ -350,7 +350,7 @@ func TestBrowserSubmitsOnceForADoubleClick(t *testing.T) {
 	b.CreateTopics(brokertest.Topic{Name: "t", Partitions: 1})
 	produce(t, client(t, b), &kgo.Record{Topic: "t", Value: []byte("x")})
 	p := startBrowser(t).open(address(b))
-	p.visit("/topics/t/replay?record=0/0")
+	p.visit("/topics/t/replay?record=0/0&target=t")
 	got := p.run(`let submitted = 0;
 		addEventListener("submit", e => { submitted++; e.preventDefault(); });
 		for (const detail of [1, 2])

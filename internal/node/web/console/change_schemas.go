@@ -2,11 +2,15 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -24,40 +28,71 @@ func (v *pageRequest) registerSchema() error {
 	}
 	subject, kind, text := v.r.FormValue("subject"), cmp.Or(v.r.PostFormValue("type"), "avro"), normalizeLineEnds(v.r.PostFormValue("schema"))
 	c := &changeForm{Title: "Register a schema", Button: "Register", Section: "schemas", Back: "/schemas", BackText: "Schemas", Action: "/schemas/register",
-		Text: "The schema becomes the next version of the subject, if it is compatible with the earlier ones.", done: "/schema?" + queryOf("subject", subject)}
+		Text: "The schema becomes the next version of the subject, if it is compatible with the earlier ones."}
+	references := normalizeLineEnds(v.r.PostFormValue("references"))
 	if v.r.Method != http.MethodPost && subject != "" {
 		newest, err := registry.SchemaByVersion(v.ctx, subject, -1)
 		if err != nil && registryStatus(err) != http.StatusNotFound {
 			return err
 		}
 		kind, text = strings.ToLower(newest.Type.String()), editableSchema(newest.Schema.Schema)
+		for _, r := range newest.References {
+			references += fmt.Sprintf("%s = %s:%d\n", r.Name, r.Subject, r.Version)
+		}
 	}
 	c.Fields = []formField{
 		{Name: "subject", Label: "Subject", Value: subject, Kind: "text", Required: true, Help: "Clients look for TOPIC-value and TOPIC-key."},
 		{Name: "type", Label: "Type", Value: kind, Options: []string{"avro", "json", "protobuf"}},
 		{Name: "schema", Label: "Schema", Value: text, Kind: "lines", Rows: 18},
+		{Name: "references", Label: "References", Value: references, Kind: "lines", Help: "One per line, as NAME = SUBJECT:VERSION."},
 	}
-	c.Command = suggest.Command("barnabas schema register %s FILE --type %s", cmp.Or(subject, "SUBJECT"), kind)
-	c.run = func() error {
-		schemaType, isKnown := schemaTypes[kind]
-		if !isKnown {
-			return inputError(fmt.Sprintf("%q is not a type of schema", kind))
-		}
-		if subject == "" || strings.TrimSpace(text) == "" { // for an empty schema, a registry responds with the newest version
-			return inputError("the form needs a subject and a schema")
-		}
-		s := sr.Schema{Schema: text, Type: schemaType}
-		if _, err := registry.RegisterSchema(v.ctx, subject, s, -1, -1); err != nil {
-			return err
-		}
-		// A schema that the subject already has keeps its version, which need not be the newest.
-		if known, err := registry.LookupSchema(v.ctx, subject, s); err == nil {
-			c.done = "/schema?" + queryOf("subject", subject, "version", fmt.Sprint(known.Version))
-		}
+	if len(formLines(references)) == 0 { // the command takes none
+		c.Command = suggest.Command("barnabas schema register %s FILE --type %s", cmp.Or(subject, "SUBJECT"), kind)
+	}
+	if v.serveCommandIfRequested(c.Command) {
 		return nil
 	}
-	return v.serveChange(c)
+	if v.r.Method == http.MethodPost {
+		made, err := v.submitSchema(registry, subject, kind, text, references)
+		if err == nil {
+			query := []string{"subject", subject}
+			if made.Version > 0 {
+				query = append(query, "version", fmt.Sprint(made.Version))
+			}
+			return v.succeed(fmt.Sprintf("The schema is registered with the id %d.", made.ID), "/schema", query...)
+		}
+		if failed, ok := errors.AsType[*ops.Error](err); ok && failed.Err == nil {
+			err = inputError(failed.Error())
+		}
+		c.Failure = v.toDisplayedError(err)
+	}
+	return v.showPage("change", c.Title, c.Section, c)
 }
+
+func (v *pageRequest) submitSchema(registry *sr.Client, subject, kind, text, references string) (none sr.SubjectSchema, _ error) {
+	schemaType, isKnown := schemaTypes[kind]
+	if !isKnown {
+		return none, inputError(fmt.Sprintf("%q is not a type of schema", kind))
+	}
+	schema := sr.Schema{Schema: text, Type: schemaType}
+	for _, line := range formLines(references) {
+		parts := referenceLine.FindStringSubmatch(line)
+		if parts == nil {
+			return none, inputError(fmt.Sprintf("write a reference as NAME = SUBJECT:VERSION, not as %.200s", line))
+		}
+		version, _ := strconv.Atoi(parts[3])
+		schema.References = append(schema.References, sr.SchemaReference{Name: parts[1], Subject: parts[2], Version: version})
+	}
+	plan, err := ops.PlanSchemaRegistration(v.ctx, registry, subject, schema)
+	if err != nil {
+		return none, err
+	}
+	_, err = plan.Execute(v.ctx, nil, ops.Unconfirmed)
+	return plan.Registered, err
+}
+
+// referenceLine needs the spaces, because the name of a JSON schema is a URL, which can have an equals sign.
+var referenceLine = regexp.MustCompile(`^(.+?) += +(.+):(\d{1,9})$`)
 
 // editableSchema returns a schema as its page shows it, or as it is stored if the page cannot show all of it.
 func editableSchema(text string) string {

@@ -126,7 +126,12 @@ func (c chart) valueAt(age int) string {
 
 // Bound returns the highest value in words. It is no upper bound if a sample is partial.
 func (c chart) Bound() string {
+	// The history rounds large values down by up to 0.1 %, except for the newest.
+	peak := slices.Max(c.curve)
+	showsRounding := peak >= 2048 && peak > c.curve[0] && c.text(peak+peak/1000) != c.Peak
 	switch {
+	case c.Gaps == "" && showsRounding:
+		return "at most about " + c.Peak
 	case c.Gaps == "":
 		return "at most " + c.Peak
 	case c.Line == "" && c.Least == "":

@@ -3,9 +3,9 @@ package console
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
@@ -33,8 +33,13 @@ func (v *pageRequest) clientsPage() error {
 	if p.Order, err = v.readOrder("load", "error", "cross-rack"); err != nil {
 		return err
 	}
-	live := slices.Sorted(maps.Keys(requestPerLiveBroker(info, &adminapi.None{})))
-	rows, unreported := ops.ListClients(v.ctx, v.newOpsClient(), live, p.Find)
+	rows, unreported := ops.ListClients(v.ctx, v.newOpsClient(), info.liveIDs(), "")
+	rows = slices.DeleteFunc(rows, func(c trafficapi.Client) bool {
+		for _, field := range []*string{&c.Principal, &c.ClientID, &c.Example, &c.Host, &c.Software} {
+			*field = strings.ToLower(*field) // c is a copy
+		}
+		return !c.Matches(strings.ToLower(p.Find))
+	})
 	switch p.Order.Column {
 	case "cross-rack":
 		sortRows(p.Order, rows, trafficapi.CompareCrossRack)

@@ -270,7 +270,7 @@ func TestOffsetsMoveAsPreviewed(t *testing.T) {
 	p.wants("the group", 200, group, "Empty")
 	p.post("/group/reset", "id", group, "to", "offset", "at", "4")
 	p.wants("the plan", 200, `value="t/1/4"`, "Change 1 offset", "--to-offset 4 --execute")
-	p.post("/group/reset", "id", group, "do", "execute", "move", "t/1/4")
+	p.post("/group/reset", "id", group, "do", "execute", "move", "t/1/4", "plan", p.attribute(`name="plan" value=`))
 	p.wants("the change", 200, "1 committed offset changed")
 	if now, err := admin.FetchOffsets(t.Context(), group); err != nil || now["t"][0].At != 4 || now["t"][1].At != 4 {
 		t.Errorf("the offsets are %v, %v", now, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 const denialsOnPage = 200
@@ -22,6 +23,9 @@ type denialsPage struct {
 	Rows   []denialRow // the newest first
 	Total  int         // number of denials that match Find
 	Silent []int32     // brokers that did not respond
+	// MayLackRows is true unless the user is a super user. The page does not say whether rows are missing: with a search,
+	// that would reveal the names of resources.
+	MayLackRows bool
 }
 
 type denialRow struct {
@@ -101,7 +105,7 @@ func (v *pageRequest) denialsPage() error {
 	if err != nil {
 		return err
 	}
-	p := &denialsPage{Find: v.trimmedFormValue("find")}
+	p := &denialsPage{Find: v.trimmedFormValue("find"), MayLackRows: !v.who.IsSuper()}
 	find, responses := strings.ToLower(p.Find), v.queryStats(info, statsapi.Question{Denials: true})
 	for _, b := range info.Brokers {
 		if responses[b.ID] == nil {
@@ -127,6 +131,7 @@ type explainAccessPage struct {
 
 	Verdict  string // empty until the form has been submitted
 	Allowed  bool
+	Depends  bool              // on the address, which the form leaves open
 	ACLs     []evaluatedACLRow // the ACLs that cover the resource
 	More     int               // number of further ACLs that are not shown
 	Remedy   *denialRemedy
@@ -223,6 +228,11 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 		p.Note = "barnabas.acl.dry.run is on: the broker reports this denial, and lets the request pass."
 	}
 	p.Verdict = fmt.Sprintf("%s %s %s on %s: %s.", a.Principal, verb, a.Operation.Name(), resourceText(a.Resource), x.Decision.Why())
+	if hosts := ops.HostsThatDiffer(authorizer, x); len(hosts) > 0 {
+		p.Depends, p.Remedy = true, nil
+		p.Verdict = fmt.Sprintf("Whether %s may %s on %s %s. Enter the client's address.", a.Principal, a.Operation.Name(), resourceText(a.Resource),
+			ops.DescribeHostsThatDiffer(x, hosts))
+	}
 	if !knowsGroups && x.HasOtherGroups() && x.Decision.Reason != acl.SuperUser {
 		p.Verdict += " This does not count the groups from its directory, token or certificate, which can change the result: enter them as “member of”."
 	}

@@ -71,12 +71,25 @@ func (p *editedPart) take(text string) ([]byte, error) {
 		return replay.Edit(p.codec, p.part, []byte(text))
 	case p.Form == "base64":
 		return base64.StdEncoding.DecodeString(text)
-	case p.Form == "JSON" && json.Valid([]byte(text)):
+	case p.Form == "text" && isStructured(p.part.Data):
+		return []byte(text), checkJSON(text)
+	case p.Form == "JSON":
 		var compact bytes.Buffer
+		if err := checkJSON(text); err != nil {
+			return []byte(text), err
+		}
 		err := json.Compact(&compact, []byte(text))
 		return compact.Bytes(), err
 	}
 	return []byte(text), nil
+}
+
+// checkJSON rejects an edit that has broken JSON. The consumers of the topic would fail at such a record.
+func checkJSON(text string) error {
+	if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
+		return fmt.Errorf("it is no longer valid JSON: %w", err)
+	}
+	return nil
 }
 
 // apply changes the form and the record to what has been submitted.

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
@@ -44,24 +43,32 @@ type groupsPage struct {
 	Next    int // Skip of the next page; 0: there is none
 	Total   int
 	Rows    []groupRow
-	Sampled bool // the history has chosen the groups of the page
+	Sampled bool            // the history has chosen the groups of the page
+	Missing []int32         // the brokers whose groups are not listed
+	Failure *displayedError // why other groups are not listed
 }
 
-// listGroups returns the groups that the person may see, sorted by id.
-func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, err error) {
-	err = requestBrokersConcurrently(c, requestPerLiveBroker(info, withLatestVersion(kmsg.NewPtrListGroupsRequest())),
-		func(_ int32, resp *kmsg.ListGroupsResponse) error {
-			if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
-				return err
-			}
-			for _, g := range resp.Groups {
-				all = append(all, groupRow{ID: g.Group, State: g.GroupState, Type: cmp.Or(g.GroupType, "classic"), Members: -1})
-			}
-			return nil
-		})
-	slices.SortFunc(all, func(a, b groupRow) int { return strings.Compare(a.ID, b.ID) })
-	all = slices.CompactFunc(all, func(a, b groupRow) bool { return a.ID == b.ID })
-	return all, err
+// listGroups returns the groups that the person may see, sorted by id, and the brokers that have sent no list.
+func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, missing []int32) {
+	bounded, end := c.withShortTimeout()
+	defer end()
+	listed, errs := ops.ListGroups(bounded.ctx, bounded.newOpsClient(), nil, nil)
+	for _, g := range listed {
+		all = append(all, groupRow{ID: g.ID, State: g.State, Type: cmp.Or(g.Type, ops.ClassicGroup), Members: -1})
+	}
+	for _, err := range errs {
+		if failed, ok := errors.AsType[*ops.BrokerError](err); ok {
+			missing = append(missing, failed.Broker)
+			c.noteFailure(info, failed.Broker, failed.Err)
+		}
+	}
+	slices.Sort(missing)
+	return all, missing
+}
+
+// mayDescribeTopic is for the topics that a group reads. The person has not named them, so a request for one must not be denied.
+func (c *cluster) mayDescribeTopic(name string) bool {
+	return c.who.MayQuietly(acl.Describe, acl.Topic(name))
 }
 
 func (v *pageRequest) groupsPage() error {
@@ -69,11 +76,13 @@ func (v *pageRequest) groupsPage() error {
 	if err != nil {
 		return err
 	}
-	all, err := v.listGroups(info)
-	if err != nil && len(all) == 0 {
-		return err
+	all, missing := v.listGroups(info)
+	p := &groupsPage{Find: v.trimmedFormValue("find"), Missing: missing}
+	if len(info.liveIDs()) < len(info.Brokers) {
+		if err := ops.CheckCoordinators(v.ctx, v.newOpsClient()); err != nil {
+			p.Failure = &displayedError{Text: toSentence(incident.Reason(err))}
+		}
 	}
-	p := &groupsPage{Find: v.trimmedFormValue("find")}
 	if p.Order, err = v.readOrder("name", "state", "type", "lag", "time"); err != nil {
 		return err
 	}
@@ -91,7 +100,7 @@ func (v *pageRequest) groupsPage() error {
 			sampled[g.Group] = g
 		}
 		for i := range all {
-			all[i].Lag.Unread.Add(sampled[all[i].ID].Lag)
+			all[i].Lag.Lag.Add(sampled[all[i].ID].Lag)
 			all[i].Lag.Seconds.Raise(sampled[all[i].ID].Seconds)
 		}
 	}
@@ -115,7 +124,7 @@ func compareGroups(column string, a, b *groupRow) int {
 	case "time":
 		return cmp.Compare(a.Lag.Seconds.Value(), b.Lag.Seconds.Value())
 	case "lag":
-		return cmp.Compare(a.Lag.Unread.Value(), b.Lag.Unread.Value())
+		return cmp.Compare(a.Lag.Lag.Value(), b.Lag.Lag.Value())
 	}
 	return strings.Compare(a.ID, b.ID)
 }
@@ -126,23 +135,14 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 	for i, g := range rows {
 		groups[i] = ops.Group{ID: g.ID, Type: g.Type}
 	}
-	client := v.newOpsClient()
-	offsets := ops.FetchOffsets(v.cluster.ctx, ops.ForLag(client), groups...)
-	for i, g := range offsets {
-		g.Positions = slices.DeleteFunc(g.Positions, func(o ops.Position) bool {
-			return (o.Committed < 0 && o.Err == nil) || (topic != "" && o.Topic != topic)
-		})
-		var topics []string
-		for _, o := range g.Positions {
-			topics = append(topics, o.Topic)
-		}
-		topics = slices.Compact(topics)
-		rows[i].Topics, rows[i].MoreTopics = topics[:min(len(topics), topicsOfGroup)], max(0, len(topics)-topicsOfGroup)
+	var scope ops.LagScope
+	if topic != "" {
+		scope.HasTopic = func(name string) bool { return name == topic }
 	}
-	_ = ops.ReadLag(v.cluster.ctx, ops.ForLag(client), offsets...) // the page shows which figures are not known
-	ops.ReadLagSeconds(v.cluster.ctx, client, offsets...)
-	for i, g := range offsets {
-		rows[i].Lag = g.Totals()
+	lags, _ := ops.ReadLags(v.ctx, v.newOpsClient(), scope, groups...) // the page shows which figures are not known
+	for i, g := range lags {
+		topics := g.Topics()
+		rows[i].Lag, rows[i].Topics, rows[i].MoreTopics = g.Totals(), topics[:min(len(topics), topicsOfGroup)], max(0, len(topics)-topicsOfGroup)
 	}
 }
 
@@ -167,7 +167,7 @@ func (v *pageRequest) fillNotices(info *clusterInfo, rows []groupRow) {
 	}
 }
 
-// committedOffsetRow is a row in the table of a group's committed offsets. The console shows Unread as the lag.
+// committedOffsetRow is a row in the table of a group's committed offsets.
 type committedOffsetRow struct {
 	ops.Position
 	Member string
@@ -188,6 +188,7 @@ type groupPage struct {
 	Assignor    string
 	Coordinator int32
 	Members     []memberRow
+	IsHidden    bool // the broker hides the state and the members
 	Positions   []committedOffsetRow
 	Order       tableOrder // of Positions
 	More        int        // number of positions that are not shown
@@ -195,15 +196,13 @@ type groupPage struct {
 	Charts      []chart
 	Incomplete  bool     // see overviewPage.Incomplete
 	Live        bool     // the browser reloads the page periodically
-	Topics      []string // the topics whose committed offsets can be reset
+	Topics      []string // that the form of a reset offers
 	Reset       resetForm
-	Plan        []plannedOffsetChange // what a reset would change
-	Planned     bool                  // a preview of a reset was requested
-	Moved       int                   // number of offsets that a reset has just changed
+	Plan        *resetPreview
 	Failure     *displayedError
 	History     ops.GroupHistory // the newest change first
 
-	offsets *ops.GroupOffsets // all committed offsets, for the plan of a reset
+	offsets *ops.GroupOffsets // also those that are not shown
 }
 
 type memberRow struct {
@@ -221,7 +220,7 @@ func (v *pageRequest) serveGroup() error {
 
 func (v *pageRequest) showGroup(p *groupPage) error {
 	if p.More = len(p.Positions) - positionsShown; p.More > 0 {
-		slices.SortStableFunc(p.Positions, func(a, b committedOffsetRow) int { return cmp.Compare(b.Unread, a.Unread) })
+		slices.SortStableFunc(p.Positions, func(a, b committedOffsetRow) int { return comparePositions("lag", &b.Position, &a.Position) })
 		p.Positions = p.Positions[:positionsShown]
 	}
 	p.Members = p.Members[:min(len(p.Members), positionsShown)]
@@ -255,33 +254,39 @@ func comparePositions(column string, a, b *ops.Position) int {
 	case "end":
 		return cmp.Compare(a.End, b.End)
 	case "lag":
-		return cmp.Compare(a.Unread, b.Unread)
+		return cmp.Compare(max(a.Lag, a.Unread), max(b.Lag, b.Unread)) // without a commit, only Unread is known
 	}
 	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
-func (v *pageRequest) groupPage(id string) (*groupPage, error) {
+// describeGroup returns a group whose State is empty if the broker hides it, and the members too.
+func (v *pageRequest) describeGroup(id string) (*ops.Group, error) {
 	if id == "" {
 		return nil, inputError("the URL does not specify a group")
 	}
-	client := v.newOpsClient()
-	g, err := ops.DescribeGroup(v.cluster.ctx, client, id)
-	if errors.Is(err, kerr.GroupIDNotFound) {
+	g, err := ops.DescribeGroup(v.ctx, v.newOpsClient(), id)
+	switch {
+	case g != nil:
+		return g, nil
+	case errors.Is(err, kerr.GroupIDNotFound):
 		return nil, inputError(fmt.Sprintf("there is no group %s", escapeUnprintable(id)))
 	}
+	return nil, groupError(err, acl.Describe, id)
+}
+
+func (v *pageRequest) groupPage(id string) (*groupPage, error) {
+	g, err := v.describeGroup(id)
 	if err != nil {
-		return nil, groupError(err, acl.Describe, id)
+		return nil, err
 	}
-	offsets := ops.FetchOffsets(v.cluster.ctx, client, *g)[0] // not ops.ForLag, because a reset begins with these
+	// The page shows which offsets are not known.
+	lags, _ := ops.ReadLags(v.ctx, v.newOpsClient(), ops.LagScope{HasTopic: v.mayDescribeTopic, WholeTopics: true}, *g)
+	offsets := lags[0]
 	if offsets.Err != nil {
 		return nil, groupError(offsets.Err, acl.Describe, id)
 	}
-	offsets.Positions = slices.DeleteFunc(offsets.Positions, func(o ops.Position) bool { return o.Committed < 0 && o.Err == nil })
-	_ = ops.ReadLag(v.cluster.ctx, client, offsets) // the page shows which offsets are not known
-	ops.ReadLagSeconds(v.cluster.ctx, client, offsets)
-
-	p := &groupPage{ID: id, State: g.State, Type: g.Type, Assignor: g.Assignor, Coordinator: g.Coordinator.NodeID, Lag: offsets.Totals(), offsets: offsets,
-		Reset: v.readResetForm()}
+	p := &groupPage{ID: id, State: g.State, IsHidden: g.State == "", Type: g.Type, Assignor: g.Assignor, Coordinator: g.Coordinator.NodeID,
+		Lag: offsets.Totals(), Topics: offsets.Topics(), offsets: offsets, Reset: v.readResetForm()}
 	for _, m := range g.Members {
 		row := memberRow{ID: m.ID, Instance: m.InstanceID, Client: m.ClientID, Host: m.Host}
 		for _, partitions := range m.Assigned {
@@ -296,11 +301,7 @@ func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 			row.Member = m.ID
 		}
 		p.Positions = append(p.Positions, row)
-		if n := len(p.Topics); g.Type != ops.ShareGroup && (n == 0 || p.Topics[n-1] != o.Topic) {
-			p.Topics = append(p.Topics, o.Topic)
-		}
 	}
 	p.Reset.Command = p.Reset.commandLine(id, false)
-	p.Moved, _ = strconv.Atoi(v.trimmedFormValue("moved"))
 	return p, nil
 }

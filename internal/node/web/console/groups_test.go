@@ -2,13 +2,14 @@ package console
 
 import (
 	"context"
+	"errors"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // leaderless is a connection to a cluster in which no replica leads the only partition of the topic t.
@@ -18,7 +19,13 @@ func (leaderless) Close() error { return nil }
 
 func (leaderless) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	resp := req.ResponseKind()
-	if r, ok := resp.(*kmsg.MetadataResponse); ok {
+	switch r := resp.(type) {
+	case *kmsg.FindCoordinatorResponse:
+		r.Coordinators = []kmsg.FindCoordinatorResponseCoordinator{{Key: "g"}}
+	case *kmsg.OffsetFetchResponse:
+		committed := kmsg.OffsetFetchResponseGroupTopic{Topic: "t", Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{Offset: 3}}}
+		r.Groups = []kmsg.OffsetFetchResponseGroup{{Group: "g", Topics: []kmsg.OffsetFetchResponseGroupTopic{committed}}}
+	case *kmsg.MetadataResponse:
 		p := kmsg.NewMetadataResponseTopicPartition()
 		p.Leader = -1
 		r.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr("t"), Partitions: []kmsg.MetadataResponseTopicPartition{p}}}
@@ -32,10 +39,13 @@ func TestNoPlanWithoutALeader(t *testing.T) {
 	for _, to := range []string{"earliest", "latest", "time"} {
 		v := &pageRequest{cluster: &cluster{ctx: t.Context(), conns: map[int32]*brokerConn{}, options: &Options{
 			Connect: func(context.Context, *request.Caller, int32) (Conn, error) { return leaderless{}, nil }}}}
-		p := &groupPage{ID: "g", Reset: resetForm{To: to, At: "2026-01-31"}, offsets: &ops.GroupOffsets{Group: &ops.Group{ID: "g"},
-			Positions: []ops.Position{{TopicPartition: protocol.TopicPartition{Topic: "t"}, Committed: 3, Start: 0, End: 9}}}}
-		if plan, err := v.planOffsetReset(p); err == nil {
-			t.Errorf("to %s: the plan is %v", to, plan)
+		form := resetForm{To: to}
+		if to == "time" {
+			form.At = "2026-01-31"
+		}
+		p := &groupPage{ID: "g", Reset: form, Topics: []string{"t"}, offsets: &ops.GroupOffsets{Group: &ops.Group{ID: "g"}}}
+		if plan, err := v.planOffsetReset(p); !errors.Is(err, kerr.LeaderNotAvailable) {
+			t.Errorf("to %s: the plan is %v, with the error %v", to, plan, err)
 		}
 	}
 }

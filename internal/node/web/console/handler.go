@@ -134,7 +134,7 @@ func pageRoutes() map[string]func(*pageRequest) error {
 		"/topics/{topic}/delete":     (*pageRequest).deleteTopic,
 		"/schemas/register":          (*pageRequest).registerSchema,
 		"/quotas/change":             (*pageRequest).changeQuotas,
-		"/group/delete":              (*pageRequest).deleteGroup,
+		"/group/delete":              (*pageRequest).serveGroupDeletion,
 		"/brokers/{broker}/settings": (*pageRequest).brokerSettings,
 		"/security/delete-acl":       (*pageRequest).deleteACL,
 		"/security/new-user":         (*pageRequest).newUser,

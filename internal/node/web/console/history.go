@@ -92,7 +92,7 @@ var figures = []struct {
 	{statsapi.BytesOut, "Read", func(n int64) string { return sizeText((n+30)/60) + "/s" }},
 	{statsapi.RecordsIn, "Records written", rateText},
 	{statsapi.Lag, "Lag", countText},
-	{statsapi.UnderReplicated, "Under-replicated partitions", countText},
+	{statsapi.UnderReplicated, "Under-replicated or offline partitions", countText},
 	{statsapi.DiskUsed, "Fullest disk", func(n int64) string { return countText(n) + "%" }},
 }
 

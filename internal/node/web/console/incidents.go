@@ -3,22 +3,16 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"net/url"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
-	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
 // brokerRequestor sends requests to one broker.
@@ -32,49 +26,20 @@ func (r brokerRequestor) Request(_ context.Context, req kmsg.Request) (kmsg.Resp
 	return sendRequest[kmsg.Response](r.cluster, r.id, req)
 }
 
-// askIncidents returns the open incidents of all brokers, and whether the user may not see them.
-//
-// It also sets Offline for the brokers that do not respond. The metadata does not show that: a dead broker is fenced only after
-// some seconds, and never while the quorum is lost.
-func (c *cluster) askIncidents(info *clusterInfo) (open []incident.Incident, denied bool) {
-	// A machine that is switched off must not use up the time of the page. A broker may take two seconds for its list.
-	ctx, cancel := context.WithTimeout(c.ctx, 2*ops.BrokerTimeout)
-	defer cancel()
-	bounded := &cluster{ctx: ctx, options: c.options, who: c.who, conns: map[int32]*brokerConn{}}
-	defer bounded.close()
-
-	denied = c.checkQuietly(acl.DescribeConfigs, acl.Cluster()) != nil
-	lists := make([][]incident.Incident, len(info.Brokers))
-	errs := make([]error, len(info.Brokers))
-	var asking sync.WaitGroup
-	for i, b := range info.Brokers {
-		if !b.Offline {
-			asking.Go(func() {
-				defer fault.Recover(&errs[i])
-				if denied { // a request that needs no permission shows whether the broker responds
-					_, errs[i] = adminapi.Statistics.Call(ctx, brokerRequestor{bounded, b.ID}, statsapi.Question{})
-					return
-				}
-				lists[i], errs[i] = adminapi.Incidents.All(ctx, brokerRequestor{bounded, b.ID}, adminapi.None{})
-			})
-		}
+// askIncidents returns the open incidents of all brokers, the brokers that have rejected the request, and whether the user may not
+// see incidents. It also notes the brokers that do not respond.
+func (c *cluster) askIncidents(info *clusterInfo) (open []incident.Incident, unreported []int32, denied bool) {
+	if c.checkQuietly(acl.DescribeConfigs, acl.Cluster()) != nil {
+		c.findSilent(info)
+		return nil, nil, true
 	}
-	asking.Wait()
-
-	responses := map[int32][]incident.Incident{}
-	for i := range info.Brokers {
-		var code *kerr.Error
-		switch b := &info.Brokers[i]; {
-		case b.Offline:
-		case errs[i] == nil, errors.Is(errs[i], adminapi.ErrNotSupported):
-			responses[b.ID] = lists[i]
-		case errors.As(errs[i], &code):
-			denied = denied || code == kerr.ClusterAuthorizationFailed
-		default:
-			b.Offline = true
-		}
+	bounded, end := c.withShortTimeout()
+	defer end()
+	lists, errs := ops.ReadIncidents(bounded.ctx, bounded.newOpsClient(), info.liveIDs())
+	for id, err := range errs {
+		c.noteFailure(info, id, err)
 	}
-	return incident.Merge(responses), denied
+	return incident.Merge(lists), slices.DeleteFunc(info.liveIDs(), func(id int32) bool { return errs[id] == nil }), false
 }
 
 // problemsOf returns the incidents of the cluster as the overview shows them. Those with the same headline and advice become one problem.
@@ -171,21 +136,5 @@ func (v *pageRequest) askNotices(subject incident.Subject, responses brokerStats
 	if v.checkQuietly(acl.DescribeConfigs, acl.Cluster()) != nil {
 		return nil
 	}
-	brokers := slices.Collect(maps.Keys(responses))
-	lists := make([][]incident.Incident, len(brokers))
-	errs := make([]error, len(brokers))
-	var asking sync.WaitGroup
-	for i, id := range brokers {
-		asking.Go(func() {
-			defer fault.Recover(&errs[i])
-			lists[i], errs[i] = adminapi.Notices.All(v.ctx, brokerRequestor{v.cluster, id}, subject)
-		})
-	}
-	asking.Wait()
-	byBroker := map[int32][]incident.Incident{}
-	for i, id := range brokers {
-		byBroker[id] = lists[i]
-	}
-	applications, _ := incident.ByApplication(incident.Merge(byBroker))
-	return applications
+	return ops.ReadNotices(v.ctx, v.newOpsClient(), slices.Collect(maps.Keys(responses)), subject)
 }

@@ -104,11 +104,11 @@ func TestRecordIsWrittenWithItsSchemas(t *testing.T) {
 		alice.post("/topics/payments/write", "key", "27", "key-schema", "latest", "value", value, "value-schema", "latest", "partitioner", "murmur2_random")
 	}
 	write(`{"cents":"many"}`)
-	alice.wants("a value of another shape", 200, "does not fit version 1 of payments-value")
+	alice.wants("a value of another shape", 200, "does not fit version 1 of payments-value", "--key-schema latest --value-schema latest")
 	write(`{"cents":3,"note":{"string":"tip"}}`)
 	// Clients hash the encoded key.
 	partition := kgo.StickyKeyPartitioner(nil).ForTopic("payments").Partition(&kgo.Record{Key: []byte("\x00\x00\x00\x00\x01\x36")}, 7)
-	alice.wants("a record", 200, fmt.Sprintf("partition %d, offset 0", partition), "--key-schema latest --value-schema latest")
+	alice.wants("a record", 200, fmt.Sprintf("partition %d, offset 0", partition))
 	alice.get(fmt.Sprintf("/topics/payments/records/%d/0/value", partition))
 	if alice.page != "\x00\x00\x00\x00\x02\x06\x02\x06tip" {
 		t.Errorf("the value is %q", alice.page)

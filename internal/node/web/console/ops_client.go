@@ -76,6 +76,11 @@ func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
 		return c.splitByLeader(req)
 	case *kmsg.DescribeLogDirsRequest:
 		return c.splitByBroker(func() kmsg.Request { return new(*req) })
+	case *kmsg.ListGroupsRequest:
+		return c.splitByBroker(func() kmsg.Request { return new(*req) })
+	case *kmsg.DeleteGroupsRequest:
+		return splitByCoordinator(c.cluster, req.Groups, func(id string) string { return id },
+			func(ids []string) kmsg.Request { return &kmsg.DeleteGroupsRequest{Groups: ids} })
 	case *kmsg.OffsetCommitRequest:
 		return splitByCoordinator(c.cluster, []string{req.Group}, func(id string) string { return id },
 			func([]string) kmsg.Request { return req })

@@ -26,7 +26,7 @@ func (v *pageRequest) readOrder(columns ...string) (tableOrder, error) {
 	if !slices.Contains(columns, o.Column) {
 		return o, inputError("this table can be sorted only by " + strings.Join(columns, ", "))
 	}
-	for _, name := range []string{"sort", "from", "skip", "moved"} {
+	for _, name := range []string{"sort", "from", "skip"} {
 		o.query.Del(name)
 	}
 	return o, nil

@@ -35,7 +35,7 @@ type overviewPage struct {
 	Topics       int // as in the list of topics
 	Internal     int // topics
 	Partitions   int
-	Groups       int                 // -1: not known
+	Groups       ops.Total
 	Behind       []statsapi.GroupLag // the groups with the most lag in the last sample
 	Disks        []disk
 	Charts       []chart          // empty until the brokers have taken their first sample of the metrics
@@ -67,7 +67,7 @@ func (v *pageRequest) overviewPage() error {
 	if err != nil {
 		return err
 	}
-	o := &overviewPage{Cluster: info, Groups: -1}
+	o := &overviewPage{Cluster: info}
 	if err := v.findProblems(o); err != nil {
 		return err
 	}
@@ -79,8 +79,10 @@ func (v *pageRequest) overviewPage() error {
 		o.Troubles = append(o.Troubles, clusterProblem{Text: "The disks of some brokers are not known", Details: []incident.Detail{{Text: incident.Reason(err)}},
 			Help: "`barnabas cluster status` shows which brokers run.", Link: "/brokers"})
 	}
-	if groups, err := v.listGroups(info); err == nil {
-		o.Groups = len(groups)
+	groups, missing := v.listGroups(info)
+	o.Groups.Add(int64(len(groups)))
+	if len(missing) > 0 {
+		o.Groups.Add(-1)
 	}
 	responses := v.queryStats(info, statsapi.Question{Totals: true, Broker: true, Lags: groupsOnOverview})
 	o.Behind, _ = pageOf(responses.groupLags(), 0, groupsOnOverview)
@@ -96,14 +98,15 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 		return err
 	}
 	o.Topics, o.Internal, o.Partitions = a.Census.Topics, a.Census.Internal, a.Census.Partitions
-	reported, denied := v.askIncidents(o.Cluster)
+	reported, unreported, denied := v.askIncidents(o.Cluster)
 	if denied {
 		o.Hidden = append(o.Hidden, *v.toDisplayedError(&deniedError{acl.DescribeConfigs, acl.Cluster()}))
 	}
 	tallyOf := func(c statsapi.ProblemCount) ops.PartitionTally {
 		return ops.TallyOf(c.Count, c.First.Topic, c.First.Partition)
 	}
-	seen := ops.Symptoms{NoQuorum: v.options.IsQuorumLost(), Leaderless: tallyOf(a.Census.Leaderless), Behind: tallyOf(a.Census.Behind)}
+	seen := ops.Symptoms{NoQuorum: v.options.IsQuorumLost(), Leaderless: tallyOf(a.Census.Leaderless), Behind: tallyOf(a.Census.Behind),
+		Unreported: unreported}
 	for _, b := range o.Cluster.Brokers {
 		if b.Offline {
 			seen.Down = append(seen.Down, b.ID)

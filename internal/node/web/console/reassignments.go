@@ -25,6 +25,7 @@ type reassignmentsPage struct {
 type reassignmentRow struct {
 	protocol.TopicPartition
 	From, To []int32 // the replicas before and after the reassignment
+	Down     []int32 // those of To that are offline
 
 	adding []int32
 	sizes  map[int32]int64 // of the replicas, by broker
@@ -79,7 +80,7 @@ func (v *pageRequest) reassignmentsPage() error {
 	return v.showPage("reassignments", "Reassignments", "reassignments", p)
 }
 
-// fillReassignmentSizes sets the sizes of the replicas. The rows are sorted by topic.
+// fillReassignmentSizes sets the sizes of the replicas, and the brokers that are down. The rows are sorted by topic.
 func (v *pageRequest) fillReassignmentSizes(rows []reassignmentRow) error {
 	if len(rows) == 0 {
 		return nil
@@ -88,11 +89,12 @@ func (v *pageRequest) fillReassignmentSizes(rows []reassignmentRow) error {
 	if err != nil {
 		return err
 	}
+	live := info.liveIDs()
 	sizes := map[protocol.TopicPartition]map[int32]int64{}
 	var asked []kmsg.DescribeLogDirsRequestTopic
 	for i := range rows {
 		m := &rows[i]
-		m.sizes = map[int32]int64{}
+		m.sizes, m.Down = map[int32]int64{}, ops.Without(m.To, live)
 		sizes[m.TopicPartition] = m.sizes
 		if i == 0 || rows[i-1].Topic != m.Topic {
 			asked = append(asked, kmsg.DescribeLogDirsRequestTopic{Topic: m.Topic})

@@ -116,7 +116,7 @@ func (v *pageRequest) readRecord(f func(r *search.Record)) error {
 	if err1 != nil || err2 != nil || partition < 0 || offset < 0 {
 		return inputError("the URL does not specify a record")
 	}
-	end, err := v.h.reads.begin(v.who.Principal)
+	end, err := v.beginRead()
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -32,7 +33,7 @@ type recordsPage struct {
 	Partition string // the partition to show; empty for all partitions
 	From      string // where to start reading: "newest", "live", "oldest", "offset", "before" or "time"
 	At        string // the offset or the time that From refers to
-	Until     string // a time, or an offset unless From is "time"; may be empty
+	Until     string // an offset or a time; may be empty
 	Find      string
 	Key       string // show only records with this key; empty matches any key
 	Where     string // see package condition
@@ -48,7 +49,7 @@ type recordsPage struct {
 	Shown     string        // the ranges that a live page has not seen
 	Notes     []string
 	Failure   *displayedError // of the form
-	Replayed  int             // records that the form before this page has written
+	HasGaps   bool            // this page or an earlier one has left out records that may match
 	Download  suggest.Line    // the command line that saves the records
 	Command   suggest.Line
 
@@ -79,12 +80,23 @@ func (p *recordsPage) Link(pairs ...string) string {
 		"key", p.Key, "find", p.Find, "where", p.Where, "limit", strconv.Itoa(p.Limit)}, pairs...)...)
 }
 
+// End says how Until was understood, because a number can be an offset or a time.
+func (p *recordsPage) End() string {
+	switch {
+	case p.untilOffset != search.NoEnd:
+		return "offset " + numberText(p.untilOffset)
+	case !p.query.Until.IsZero():
+		return p.query.Until.UTC().Format("2006-01-02 15:04:05.999 UTC")
+	}
+	return ""
+}
+
 // readSearchForm returns a page with the fields of the form, also with an error.
-func (v *pageRequest) readSearchForm() (p *recordsPage, err error) {
-	p = &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.trimmedFormValue("partition"), From: cmp.Or(v.trimmedFormValue("from"), "newest"),
-		At: v.trimmedFormValue("at"), Until: v.trimmedFormValue("until"), Find: v.r.FormValue("find"), Key: v.r.FormValue("key"),
-		Where: v.trimmedFormValue("where"), Limit: defaultRecords, untilOffset: search.NoEnd}
-	if n, err := strconv.Atoi(v.trimmedFormValue("limit")); err == nil {
+func (v *pageRequest) readSearchForm(form url.Values) (p *recordsPage, err error) {
+	field := func(name string) string { return strings.TrimSpace(form.Get(name)) }
+	p = &recordsPage{Topic: v.r.PathValue("topic"), Partition: field("partition"), From: cmp.Or(field("from"), "newest"), At: field("at"),
+		Until: field("until"), Find: form.Get("find"), Key: form.Get("key"), Where: field("where"), Limit: defaultRecords, untilOffset: search.NoEnd}
+	if n, err := strconv.Atoi(field("limit")); err == nil {
 		p.Limit = min(max(n, 1), maxRecords)
 	}
 	if p.topic, err = v.cluster.topic(p.Topic); err != nil {
@@ -108,7 +120,9 @@ func (v *pageRequest) readSearchForm() (p *recordsPage, err error) {
 func (p *recordsPage) parseBounds() (err error) {
 	switch p.From {
 	case "newest", "live", "oldest":
-		p.At = ""
+		if p.At != "" {
+			err = inputError(fmt.Sprintf("%q has no effect with this start: choose “From offset” or “From time”, or clear that field", p.At))
+		}
 	case "offset", "before":
 		p.offset, err = parseOffset(p.At)
 	case "time":
@@ -119,7 +133,7 @@ func (p *recordsPage) parseBounds() (err error) {
 	if err != nil || p.Until == "" {
 		return err
 	}
-	if offset, err := parseOffset(p.Until); err == nil && p.From != "time" {
+	if offset, err := parseOffset(p.Until); err == nil && offset < minEpochMillis {
 		p.untilOffset = offset
 		return nil
 	}
@@ -136,8 +150,14 @@ func parseOffset(text string) (int64, error) {
 	return int64(offset), nil
 }
 
+// minEpochMillis is September 2001. In a form, a smaller number is an offset, a date without dashes, or seconds since 1970.
+const minEpochMillis = 1_000_000_000_000
+
 // parseTime reads a time as the command line does, but in UTC unless it has a zone.
 func parseTime(s string) (time.Time, error) {
+	if n, err := parseOffset(s); err == nil && n < minEpochMillis {
+		return time.Time{}, inputError(fmt.Sprintf("%q is not a time: write 2026-01-31 15:04, -1h, or milliseconds since 1970 with 13 digits", s))
+	}
 	t, err := ops.ParseMoment(s, time.Now().UTC())
 	if err != nil {
 		return t, inputError(err.Error())
@@ -155,7 +175,7 @@ func timeArgument(s string) string {
 }
 
 func (v *pageRequest) showRecords() error {
-	p, err := v.readSearchForm()
+	p, err := v.readSearchForm(v.r.URL.Query())
 	if _, isInput := errors.AsType[inputError](err); isInput {
 		p.Failure, p.Head = v.toDisplayedError(err), topicHead{Name: p.Topic, Tab: "records"}
 		v.h.render(v.w, v.r, http.StatusBadRequest, "records", p.Topic+": records", "topics", p)
@@ -164,7 +184,7 @@ func (v *pageRequest) showRecords() error {
 	if err != nil {
 		return err
 	}
-	end, err := v.h.reads.begin(v.who.Principal)
+	end, err := v.beginRead()
 	if err != nil {
 		return err
 	}
@@ -190,7 +210,6 @@ func (v *pageRequest) showRecords() error {
 	if err != nil {
 		return err
 	}
-	p.Replayed, _ = strconv.Atoi(v.trimmedFormValue("replayed"))
 	flags := p.commandFlags()
 	p.Command = suggest.Unlogged("barnabas consume %s %s", p.Topic, flags)
 	p.Download = suggest.Unlogged("barnabas consume %s %s -o json > records.jsonl", p.Topic, flags)

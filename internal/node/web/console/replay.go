@@ -8,22 +8,18 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
-
-// replayBatchBytes is the size up to which replayed records share a batch.
-const replayBatchBytes = 16 << 10
 
 // replayPage is the form that writes selected records again, with the preview of what it would write.
 type replayPage struct {
@@ -43,24 +39,25 @@ type replayPage struct {
 	HasUncommitted, TakesUncommitted bool
 
 	isEdited, losesEncryption bool
-	digest                    [sha256.Size]byte // of the preview
 }
 
 // Partitioners returns the choices of the form.
 func (p *replayPage) Partitioners() []string { return replay.Partitioners() }
 
-// Replayed returns the rows that are not left out.
+// Replayed returns the rows that are still to be written.
 func (p *replayPage) Replayed() []*replayRow {
-	return slices.DeleteFunc(slices.Clone(p.Rows), func(r *replayRow) bool { return r.IsLeftOut })
+	return slices.DeleteFunc(slices.Clone(p.Rows), func(r *replayRow) bool { return r.IsLeftOut || r.IsWritten || r.MayBeWritten })
 }
 
 type replayRow struct {
-	recordRow       // with the place of the original
-	To        int32 // the partition in the target
-	IsWritten bool
-	IsLeftOut bool // for the outcome of its transaction
+	recordRow          // with the place of the original
+	To           int32 // the partition in the target
+	IsWritten    bool
+	MayBeWritten bool // the form does not offer it again, because it could then be written twice
+	IsLeftOut    bool // for the outcome of its transaction
 
 	record    kgo.Record
+	copied    *kgo.Record // in the plan
 	hasNewKey bool
 }
 
@@ -72,46 +69,60 @@ func (v *pageRequest) serveReplay() error {
 		defer cancel()
 		v.ctx = ctx
 	}
-	s, err := v.readSelection("record")
-	if err != nil {
-		return err
-	}
-	end, err := v.h.reads.begin(v.who.Principal)
+	end, err := v.beginRead()
 	if err != nil {
 		return err
 	}
 	defer end()
+	s, err := v.readSelection()
+	if err != nil {
+		return err
+	}
 	p := &replayPage{Topic: s.topic.name, Target: v.trimmedFormValue("target"), Partitioner: v.trimmedFormValue("partitioner"),
 		KeepsTime: v.trimmedFormValue("keep-time") != "", TakesUncommitted: v.trimmedFormValue("uncommitted") != "", Origins: v.trimmedFormValue("origin")}
 	from := v.newReader(s.topic, search.Query{})
 	if err := p.readRows(s, from); err != nil {
 		return err
 	}
+	p.Rows = replay.OldestFirst(p.Rows, func(r *replayRow) (int32, time.Time) { return r.Partition, r.Time })
 	p.Target = cmp.Or(p.Target, p.commonOrigin())
-	var target *topicMetadata
+	var plan *ops.WritePlan
 	if err = p.edit(&from.decoder, v.r.PostForm); err == nil {
-		target, err = v.planReplay(p, s)
+		plan, err = v.planReplay(p, s)
 	}
 	if err == nil && isConfirmed {
-		if err = v.confirmReplay(p, s, target); err == nil && !p.IsOutdated {
-			return v.seeOther("/topics/"+target.name+"/records", "replayed", strconv.Itoa(len(p.Replayed())))
+		count := len(p.Replayed())
+		if err = v.confirmReplay(p, s, plan); err == nil && !p.IsOutdated {
+			return v.succeed("Replayed "+ops.FormatCount(count, "record")+".", "/topics/"+p.Target+"/records")
 		}
 	}
-	if err == nil {
-		p.Plan = v.h.previews.add(v.who.Principal, p.digest)
-	} else {
-		p.Command, p.Failure = suggest.Line{}, v.toDisplayedError(err)
+	switch {
+	case err == nil:
+		p.Plan = v.h.previews.add(v.who.Principal, p.digest(plan))
+	case slices.ContainsFunc(p.Rows, func(r *replayRow) bool { return r.MayBeWritten }):
+		p.Command = suggest.Line{}
+		p.Failure = v.describeUnknownOutcome(err, "Some records may have been written: look at the topic before you replay them, or later ones.")
+	default:
+		p.Command, p.Failure = suggest.Line{}, v.toDisplayedError(writeError(err, p.Target))
+	}
+	if s.untested > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("Records that the search could not decode or test are missing here: %d.", s.untested))
 	}
 	return v.showPage("replay", p.Topic+": replay", "topics", p)
 }
 
+// digest identifies what the preview shows.
+func (p *replayPage) digest(plan *ops.WritePlan) [sha256.Size]byte {
+	return sha256.Sum256(fmt.Appendln(nil, p.Notes, plan.Fingerprint()))
+}
+
 // confirmReplay writes the records, or sets p.IsOutdated.
-func (v *pageRequest) confirmReplay(p *replayPage, s selection, target *topicMetadata) error {
+func (v *pageRequest) confirmReplay(p *replayPage, s selection, plan *ops.WritePlan) error {
 	seen, isOpen := v.h.previews.take(v.who.Principal, v.r.PostFormValue("plan"))
 	if !isOpen {
-		return inputError("this preview was confirmed already, or has expired: look at the records of " + target.name + " before you replay again")
+		return inputError("this preview was confirmed already, or has expired: look at the records of " + p.Target + " before you replay again")
 	}
-	p.IsOutdated = seen != p.digest
+	p.IsOutdated = seen != p.digest(plan)
 	if p.IsOutdated {
 		return nil
 	}
@@ -122,7 +133,17 @@ func (v *pageRequest) confirmReplay(p *replayPage, s selection, target *topicMet
 	if leftOut := len(p.Rows) - len(p.Replayed()); leftOut > 0 {
 		what += fmt.Sprintf(", without %d uncommitted", leftOut)
 	}
-	return v.who.Administer("Topic:"+target.name, what, func() error { return v.writeReplay(p, target) })
+	return v.who.Administer("Topic:"+p.Target, what, func() error {
+		results, err := plan.Execute(v.ctx, v.newOpsClient(), ops.Confirmed)
+		outcomes := map[*kgo.Record]ops.Outcome{}
+		for i, r := range results {
+			outcomes[plan.Records[i]] = r.Outcome
+		}
+		for _, row := range p.Rows {
+			row.IsWritten, row.MayBeWritten = outcomes[row.copied] == ops.Done, outcomes[row.copied] == ops.Unknown
+		}
+		return err
+	})
 }
 
 func (p *replayPage) readRows(s selection, from *reader) error {
@@ -146,13 +167,10 @@ func (p *replayPage) readRows(s selection, from *reader) error {
 	})
 }
 
-// commonOrigin returns the topic that all records belong to, or "". For a dead letter, that is the one in which it has failed.
+// commonOrigin returns the topic in which all records have failed, or "".
 func (p *replayPage) commonOrigin() (topic string) {
 	for i, row := range p.Rows {
-		origin, isDeadLetter := replay.Origin(&row.record, p.Topic)
-		if !isDeadLetter {
-			origin.Topic = p.Topic
-		}
+		origin, _ := replay.Origin(&row.record, p.Topic)
 		if i > 0 && origin.Topic != topic {
 			return ""
 		}
@@ -185,7 +203,7 @@ func (r *replayRow) line() string {
 }
 
 // planReplay chooses the partitions, and completes the preview.
-func (v *pageRequest) planReplay(p *replayPage, s selection) (*topicMetadata, error) {
+func (v *pageRequest) planReplay(p *replayPage, s selection) (*ops.WritePlan, error) {
 	choice, err := replay.ParsePartitioner(p.Partitioner)
 	if err != nil {
 		return nil, inputError(err.Error())
@@ -209,8 +227,7 @@ func (v *pageRequest) planReplay(p *replayPage, s selection) (*topicMetadata, er
 	target.Origins = config.SplitCSV(p.Origins)
 	v.noteEncryption(p)
 	isSameInCommand := p.applyHeaders(&target)
-	digest := sha256.New()
-	fmt.Fprintln(digest, p.Notes)
+	var copies []*kgo.Record
 	for _, row := range p.Replayed() {
 		if err := target.CheckOrigin(&row.record, p.Topic); err != nil {
 			p.AsksOrigin = true
@@ -227,17 +244,16 @@ func (v *pageRequest) planReplay(p *replayPage, s selection) (*topicMetadata, er
 		if row.To == replay.AnyPartition {
 			row.To = int32(row.Offset % int64(target.PartitionCount)) // the same in each preview
 		}
-		fmt.Fprintln(digest, t.name, row.To, p.KeepsTime, row.Partition, row.Offset, row.record.Timestamp.UnixMilli())
-		for _, part := range partsOf(&row.record) {
-			fmt.Fprintln(digest, len(part), part == nil)
-			digest.Write(part)
+		row.copied = &kgo.Record{Partition: row.To, Key: row.record.Key, Value: row.record.Value, Headers: row.record.Headers}
+		if p.KeepsTime {
+			row.copied.Timestamp = row.record.Timestamp
 		}
+		copies = append(copies, row.copied)
 	}
-	p.digest = [sha256.Size]byte(digest.Sum(nil))
 	if isSameInCommand {
 		p.Command = p.commandLine(s)
 	}
-	return t, nil
+	return ops.PlanWrite(v.ctx, v.newOpsClient(), t.name, copies)
 }
 
 func (v *pageRequest) noteEncryption(p *replayPage) {
@@ -293,35 +309,4 @@ func (p *replayPage) commandLine(s selection) suggest.Line {
 		words = append(words, "--partitioner", p.Partitioner)
 	}
 	return suggest.Join("|", s.commandLine(), suggest.Command("barnabas produce %s %s", p.Target, words))
-}
-
-// writeReplay stops at the first error, so that the records of a partition keep their order.
-func (v *pageRequest) writeReplay(p *replayPage, target *topicMetadata) error {
-	rest := slices.SortedStableFunc(slices.Values(p.Replayed()), func(a, b *replayRow) int { return cmp.Compare(a.To, b.To) })
-	for len(rest) > 0 {
-		var batch []protocol.Record
-		size := 0
-		for i, row := range rest {
-			size += records.BatchBytes(&row.record)
-			if i > 0 && (row.To != rest[0].To || size > replayBatchBytes) {
-				break
-			}
-			r := protocol.Record{Offset: int64(i), Timestamp: time.Now().UnixMilli(), Key: row.record.Key, Value: row.record.Value}
-			if p.KeepsTime {
-				r.Timestamp = row.record.Timestamp.UnixMilli()
-			}
-			for _, h := range row.record.Headers {
-				r.Headers = append(r.Headers, protocol.Header{Key: []byte(h.Key), Value: h.Value})
-			}
-			batch = append(batch, r)
-		}
-		if _, err := v.appendRecords(target, rest[0].To, batch...); err != nil {
-			return err
-		}
-		for _, row := range rest[:len(batch)] {
-			row.IsWritten = true
-		}
-		rest = rest[len(batch):]
-	}
-	return nil
 }

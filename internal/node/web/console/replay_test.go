@@ -54,8 +54,8 @@ func TestDeadLettersAreEditedAndReplayed(t *testing.T) {
 	alice.get("/topics/dlq/replay?record=0/0")
 	alice.confirmReplay("record", "0/0", "key", alice.field("key"), "value", alice.field("value"), "headers", alice.field("headers"))
 	alice.wants("a form without edits", 200, "Replayed 1 record")
-	want := alice.download("dlq", two...) + alice.download("dlq", "record", "0/0", "listed", "0/1")
-	if got := bob.download("orders", "listed", "2/0", "listed", "2/1", "listed", "2/2"); got != want {
+	want := alice.download("dlq", two...) + alice.download("dlq", "record", "0/0")
+	if got := bob.download("orders", "search", "?from=newest&limit=1"); got != want {
 		t.Errorf("replayed\n%snot\n%s", got, want)
 	}
 	b.awaitChange("User:bob", "Topic:orders download 3 records")
@@ -85,7 +85,7 @@ func TestSkipAndDeleteChangeOnlyWhatTheyShow(t *testing.T) {
 	alice.post("/group/reset", "id", "g", "topic", "t", "partition", "1", "to", "skip")
 	alice.wants("the plan", 200, `value="t/1/1"`, "--topic t:1 --to-offset 1 --execute", "/topics/t/records/1/0")
 	alice.lacks("the plan", `value="t/0`)
-	alice.post("/group/reset", "id", "g", "do", "execute", "move", "t/1/1")
+	alice.post("/group/reset", "id", "g", "do", "execute", "move", "t/1/1", "plan", alice.attribute(`name="plan" value=`))
 	b.awaitChange("User:alice CONSOLE", "Group:g")
 
 	const path = "/topics/t/delete-records"
@@ -115,7 +115,7 @@ func TestSelectionIsNotExpandedBeyondItsLimit(t *testing.T) {
 	for action, text := range map[string]string{"replay": "t, partition 0", "download": "use the command line"} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		alice.post("/topics/t/"+action, "record", "0/0")
+		alice.post("/topics/t/"+action, "record", "0/0", "target", "t")
 		runtime.ReadMemStats(&after)
 		if used := after.TotalAlloc - before.TotalAlloc; used > 20*size || !strings.Contains(alice.page, text) {
 			t.Errorf("%s has allocated %d MB for the response %.100q", action, used>>20, alice.page)

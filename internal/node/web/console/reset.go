@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -13,7 +14,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // resetForm is the form that moves the committed offsets of a group.
@@ -24,9 +24,6 @@ type resetForm struct {
 	To        string // earliest, latest, offset, time or skip
 	At        string
 	Command   suggest.Line
-
-	// partitions lists the partitions of Topic that have a committed offset. It is empty if every partition has one.
-	partitions []string
 }
 
 func (v *pageRequest) readResetForm() resetForm {
@@ -34,15 +31,10 @@ func (v *pageRequest) readResetForm() resetForm {
 		To: cmp.Or(v.trimmedFormValue("to"), "earliest"), At: v.trimmedFormValue("at")}
 }
 
-func (f *resetForm) selects(name protocol.TopicPartition) bool {
-	return (f.Topic == "" || f.Topic == name.Topic) && (f.Partition == "" || f.Partition == fmt.Sprint(name.Partition))
-}
-
-// plannedOffsetChange is a planned change of one committed offset.
-type plannedOffsetChange struct {
-	Topic     string
-	Partition int32
-	From, To  int64
+// resetPreview shows a plan before its confirmation, or after an execution that has failed.
+type resetPreview struct {
+	*ops.ResetPlan
+	Results ops.Results // one for each change; empty before the execution
 }
 
 // commandLine returns the command line that does the same as the form.
@@ -52,8 +44,6 @@ func (f *resetForm) commandLine(group string, execute bool) suggest.Line {
 		words = append(words, "--all-topics")
 	} else if f.Partition != "" {
 		words = append(words, "--topic", f.Topic+":"+f.Partition)
-	} else if len(f.partitions) > 0 {
-		words = append(words, "--topic", f.Topic+":"+strings.Join(f.partitions, ","))
 	} else {
 		words = append(words, "--topic", f.Topic)
 	}
@@ -85,29 +75,54 @@ func (v *pageRequest) serveOffsetReset() error {
 	if err != nil {
 		return err
 	}
-	if v.trimmedFormValue("do") == "execute" {
-		if p.Plan, err = readResetPlan(v.r.PostForm["move"]); err == nil {
-			err = v.commitResetPlan(p)
-		}
-		if err == nil {
-			return v.seeOther("/group", "id", id, "moved", strconv.Itoa(len(p.Plan)))
-		}
-		if len(p.Plan) > 0 {
-			// The submitted form contains only the resulting offsets, not the chosen target, so no command line can be
-			// shown.
-			p.Reset.Command = suggest.Line{}
-		}
-	} else {
-		p.Plan, err = v.planOffsetReset(p)
-		p.Planned = err == nil
-		p.Reset.Command = p.Reset.commandLine(id, len(p.Plan) > 0)
+	if err := ops.RejectShareGroup(p.offsets.Group); err != nil {
+		p.Failure = v.toDisplayedError(groupError(err, acl.Describe, id))
+		return v.showGroup(p)
 	}
-	p.Failure = v.toDisplayedError(err)
+	if v.trimmedFormValue("do") == "execute" {
+		return v.confirmOffsetReset(p)
+	}
+	plan, err := v.planOffsetReset(p)
+	if err == nil {
+		p.Plan = &resetPreview{ResetPlan: plan}
+		p.Reset.Command = p.Reset.commandLine(id, len(plan.Changes) > 0)
+	}
+	p.Failure = v.toDisplayedError(groupError(err, acl.Describe, id))
+	return v.showGroup(p)
+}
+
+// confirmOffsetReset commits the offsets that the preview has shown. It does not compute them again, because the end of a busy
+// partition has moved on since then.
+func (v *pageRequest) confirmOffsetReset(p *groupPage) error {
+	var plan *ops.ResetPlan
+	offsets, seen, err := readResetPlan(v.r.PostForm)
+	if err == nil {
+		plan, err = ops.PlanReset(v.ctx, v.newOpsClient(), p.offsets.Group, ops.Reset{Method: ops.ToListed, Offsets: offsets, SkipsUnchanged: true})
+	}
+	if err != nil {
+		p.Failure = v.toDisplayedError(groupError(err, acl.Describe, p.ID))
+		return v.showGroup(p)
+	}
+	results, failure := plan.Execute(v.ctx, v.newOpsClient(), seen)
+	if failure == nil {
+		return v.succeed(ops.FormatCount(len(results), "committed offset")+" changed.", "/group", "id", p.ID)
+	}
+	if errors.Is(failure, ops.ErrOutdated) {
+		p.Failure = v.toDisplayedError(inputError(failure.Error() + ": the group or its topics have moved on"))
+		return v.showGroup(p)
+	}
+	if now, err := v.groupPage(p.ID); err == nil { // otherwise the old figures must do, because only the results say what has changed
+		p = now
+	}
+	p.Plan, p.Failure = &resetPreview{plan, results}, v.describeGroupFailure(failure, acl.Read, p.ID)
 	return v.showGroup(p)
 }
 
 // target returns the offsets that the form asks for, without the partitions.
 func (f *resetForm) target() (ops.Reset, error) {
+	if f.At != "" && (f.To == "earliest" || f.To == "latest") {
+		return ops.Reset{}, inputError(fmt.Sprintf("%q has no effect with the %s offset: choose Time or Offset, or clear that field", f.At, f.To))
+	}
 	switch f.To {
 	case "earliest":
 		return ops.Reset{Method: ops.ToEarliest}, nil
@@ -136,10 +151,10 @@ func (v *pageRequest) resolveSkip(p *groupPage) error {
 	}
 	found := errors.New("found")
 	for _, o := range p.offsets.Positions {
-		if f.Partition == "" || !f.selects(o.TopicPartition) || o.Committed < 0 {
+		if o.Topic != f.Topic || fmt.Sprint(o.Partition) != f.Partition || o.Unread <= 0 {
 			continue
 		}
-		unread := records.Range{Topic: t.name, Partition: o.Partition, Start: o.Committed, End: o.End}
+		unread := records.Range{Topic: t.name, Partition: o.Partition, Start: o.FirstUnread(), End: o.End}
 		_, err = v.newReader(t, search.Query{}).read(unread, func(r *search.Record) error {
 			f.To, f.At, f.Skipped = "offset", fmt.Sprint(r.Offset+1), fmt.Sprintf("/topics/%s/records/%d/%d", t.name, r.Partition, r.Offset)
 			return found
@@ -152,7 +167,7 @@ func (v *pageRequest) resolveSkip(p *groupPage) error {
 }
 
 // planOffsetReset returns what a reset changes.
-func (v *pageRequest) planOffsetReset(p *groupPage) ([]plannedOffsetChange, error) {
+func (v *pageRequest) planOffsetReset(p *groupPage) (*ops.ResetPlan, error) {
 	if p.Reset.Partition != "" && p.Reset.Topic == "" {
 		return nil, inputError("choose the topic of the partition")
 	}
@@ -165,71 +180,52 @@ func (v *pageRequest) planOffsetReset(p *groupPage) ([]plannedOffsetChange, erro
 	if err != nil {
 		return nil, err
 	}
-	for _, o := range p.offsets.Positions {
-		if p.Reset.selects(o.TopicPartition) {
-			reset.Partitions = append(reset.Partitions, o.TopicPartition)
+	reset.SkipsUnchanged = true
+	if p.Reset.Topic != "" {
+		if reset.Partitions, err = v.partitionsToReset(&p.Reset); err != nil {
+			return nil, err
 		}
+	} else if len(p.Topics) == 0 {
+		return nil, inputError("the group has no committed offsets: enter a topic")
 	}
-	if len(reset.Partitions) == 0 {
-		return nil, inputError("the group has no committed offsets for the selected partitions")
+	plan, err := ops.PlanReset(v.ctx, v.newOpsClient(), p.offsets.Group, reset)
+	if err == nil && len(plan.Changes) > maxMoves {
+		return nil, inputError(fmt.Sprintf("%d offsets would change, but the console can change at most %d: use the command line", len(plan.Changes), maxMoves))
 	}
-	if len(reset.Partitions) > maxMoves {
-		return nil, inputError(fmt.Sprintf("%d partitions are selected, but the console can change at most %d: use the command line",
-			len(reset.Partitions), maxMoves))
-	}
-	if err := ops.RejectShareGroup(p.offsets.Group); err != nil {
-		return nil, groupError(err, acl.Describe, p.ID)
-	}
-	client := v.newOpsClient()
-	changes, err := ops.PlanReset(v.cluster.ctx, client, p.offsets, reset)
+	return plan, err
+}
+
+// partitionsToReset returns the partitions of the form's topic that the form selects.
+func (v *pageRequest) partitionsToReset(f *resetForm) (selected []protocol.TopicPartition, _ error) {
+	t, err := v.cluster.topic(f.Topic)
 	if err != nil {
-		return nil, groupError(err, acl.Describe, p.ID)
+		return nil, err
 	}
-	plan := []plannedOffsetChange{}
-	for _, c := range changes {
-		if t := client.topics[p.Reset.Topic]; t != nil && len(changes) < len(t.partitions) {
-			p.Reset.partitions = append(p.Reset.partitions, strconv.Itoa(int(c.Partition)))
-		}
-		if c.Offset != c.From {
-			plan = append(plan, plannedOffsetChange{Topic: c.Topic, Partition: c.Partition, From: c.From, To: c.Offset})
+	for _, p := range t.partitions {
+		if f.Partition == "" || f.Partition == fmt.Sprint(p.Partition) {
+			selected = append(selected, protocol.TopicPartition{Topic: t.name, Partition: p.Partition})
 		}
 	}
-	return plan, nil
+	if len(selected) == 0 {
+		return nil, inputError(fmt.Sprintf("topic %s has no partition %s", t.name, f.Partition))
+	}
+	return selected, nil
 }
 
-// String encodes a move for the form that carries the plan. readResetPlan decodes it.
-func (m plannedOffsetChange) String() string {
-	return fmt.Sprintf("%s/%d/%d", m.Topic, m.Partition, m.To)
-}
-
-func readResetPlan(fields []string) (plan []plannedOffsetChange, err error) {
-	for _, f := range fields {
-		words := strings.Split(f, "/")
-		if len(words) != 3 {
-			return nil, inputError("the plan is damaged: create it again")
+// readResetPlan reads the form of a preview: each move as TOPIC/PARTITION/OFFSET, and the fingerprint of the plan.
+func readResetPlan(form url.Values) (map[protocol.TopicPartition]int64, ops.Confirmation, error) {
+	const damaged = inputError("the plan is damaged: create it again")
+	offsets := map[protocol.TopicPartition]int64{}
+	for _, move := range form["move"] {
+		topic, place, _ := strings.Cut(move, "/")
+		partition, offset, err := parsePlace(place)
+		if err != nil {
+			return nil, "", damaged
 		}
-		partition, err1 := strconv.ParseInt(words[1], 10, 32)
-		to, err2 := strconv.ParseInt(words[2], 10, 64)
-		if err1 != nil || err2 != nil || partition < 0 || to < 0 {
-			return nil, inputError("the plan is damaged: create it again")
-		}
-		plan = append(plan, plannedOffsetChange{Topic: words[0], Partition: int32(partition), From: -1, To: to})
+		offsets[protocol.TopicPartition{Topic: topic, Partition: partition}] = offset
 	}
-	if len(plan) == 0 {
-		return nil, inputError("the plan is empty")
+	if len(offsets) == 0 || form.Get("plan") == "" {
+		return nil, "", damaged
 	}
-	return plan, nil
-}
-
-// commitResetPlan commits the offsets of a plan.
-func (v *pageRequest) commitResetPlan(p *groupPage) error {
-	changes := make([]ops.OffsetChange, len(p.Plan))
-	for i, m := range p.Plan {
-		changes[i] = ops.OffsetChange{Topic: m.Topic, Partition: m.Partition, Offset: m.To}
-	}
-	err := ops.CommitOffsets(v.cluster.ctx, v.newOpsClient(), p.ID, changes)
-	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.StaleMemberEpoch) {
-		return inputError("the group has members: stop its consumers, then move the offsets")
-	}
-	return groupError(err, acl.Read, p.ID)
+	return offsets, ops.Confirmation(form.Get("plan")), nil
 }

@@ -37,6 +37,7 @@ func (v *pageRequest) findPosition(p *recordsPage) (at position, err error) {
 	p.Counts = search.Counts{Searched: number("searched"), Untested: number("untested"), Deleted: number("deleted")}
 	p.Counts.Fields.Sought, _ = strconv.ParseUint(v.trimmedFormValue("sought"), 10, 64)
 	p.Counts.Fields.Found, _ = strconv.ParseUint(v.trimmedFormValue("found"), 10, 64)
+	p.HasGaps = v.trimmedFormValue("gaps") != ""
 	var unopened []int32
 	for _, r := range rest {
 		if r.End == search.NoEnd {
@@ -147,6 +148,7 @@ func (v *pageRequest) findRows(p *recordsPage, ranges []records.Range, backward 
 	}
 	p.Rows = found.Rows
 	p.Counts.Add(found.Counts)
+	p.HasGaps = p.HasGaps || p.Counts.Untested > 0 || p.Counts.Deleted > 0
 	return found, nil
 }
 
@@ -164,6 +166,9 @@ func (v *pageRequest) searchPage(p *recordsPage, at position) error {
 	next := []string{"rest", search.FormatRanges(rest), "next", strconv.Itoa(at.next)}
 	if len(p.Rows) < p.Limit { // after a full page, some records are searched again and would count twice
 		next = append(next, "searched", fmt.Sprint(p.Counts.Searched), "untested", fmt.Sprint(p.Counts.Untested), "deleted", fmt.Sprint(p.Counts.Deleted))
+	}
+	if p.HasGaps {
+		next = append(next, "gaps", "yes")
 	}
 	if p.query.Condition != nil {
 		next = append(next, "sought", fmt.Sprint(p.Counts.Fields.Sought), "found", fmt.Sprint(p.Counts.Fields.Found))

@@ -26,7 +26,7 @@ func (p *person) allPages(query string) (pages string) {
 		p.get("/topics/t/records" + query)
 		pages += p.page
 	}
-	p.wants("the last page", 200, "The search is complete")
+	p.wants("the last page", 200, "The search ")
 	return pages
 }
 
@@ -44,7 +44,7 @@ func TestSearchSkipsNothingOfALargePartition(t *testing.T) {
 		if !strings.Contains(p.allPages("?partition=1&key=order-"+n), "records/1/"+n) {
 			t.Errorf("order %s is not found", n)
 		}
-		p.wants("the count", 200, "Searched 100\u202f000 records")
+		p.wants("the count", 200, "Searched 100\u202f000 records", "The search is complete")
 	}
 	p.get("/topics/t/records?from=live&key=order-5&shown=" + shown)
 	p.wants("a live search", 200, `records/1/5"`)
@@ -76,7 +76,8 @@ func TestSlowFilterTestsEachRecordOnce(t *testing.T) {
 	}
 	produce(t, c, lists...)
 	p.allPages("?partition=1&from=oldest&where=" + url.QueryEscape("all(value, all(value, all(value, true)))"))
-	p.wants("the counts", 200, "Searched 12 records", "tested: 12", "too much work")
+	p.wants("the counts", 200, "Searched 12 records", "tested: 12", "too much work", "could not test all records")
+	p.lacks("the counts", "The search is complete")
 }
 
 func TestRecordsAreShownWhole(t *testing.T) {
@@ -95,8 +96,8 @@ func TestRecordsAreShownWhole(t *testing.T) {
 	p.wants("the record", 200, "Caused by")
 	p.get("/topics/t/replay?record=0/100")
 	p.wants("the editor", 200, "\n  \"city\": {\n")
-	p.get("/topics/t/replay?record=0/0")
-	p.post("/topics/t/replay", "record", "0/0", "key", p.field("key"), "value", strings.Replace(p.field("value"), "1\r\n", "2\r\n", 1))
+	p.get("/topics/t/replay?record=0/0&target=t")
+	p.post("/topics/t/replay", "target", "t", "record", "0/0", "key", p.field("key"), "value", strings.Replace(p.field("value"), "1\r\n", "2\r\n", 1))
 	p.wants("the preview", 200, `{"a":2}`, "New value")
 	p.allPages("?limit=60&where=" + url.QueryEscape("value.city != 1 && value.ctiy != 1"))
 	p.wants("a field that no record has", 200, "<code>value.ctiy</code> has that field")

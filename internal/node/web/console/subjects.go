@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -40,13 +40,7 @@ func (s subjectRow) Topic() string {
 }
 
 // registryStatus returns the HTTP status with which the registry has rejected a request, or 0 for another error.
-func registryStatus(err error) int {
-	var denied *sr.ResponseError
-	if errors.As(err, &denied) {
-		return denied.StatusCode
-	}
-	return 0
-}
+func registryStatus(err error) int { return ops.RegistryStatus(err) }
 
 // newestSchemas returns the newest version of those subjects that exist. A registry that does not respond takes only a part of
 // the page's time.

@@ -35,10 +35,8 @@ func (v *pageRequest) addReaders(info *clusterInfo, p *topicPage, responses brok
 		return
 	}
 	slices.Sort(ids)
-	all, err := v.listGroups(info)
-	if err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	all, missing := v.listGroups(info)
+	p.SomeSilent = p.SomeSilent || len(missing) > 0
 	all = slices.DeleteFunc(all, func(g groupRow) bool {
 		_, reads := slices.BinarySearch(ids, g.ID)
 		return !reads

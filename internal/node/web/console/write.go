@@ -2,20 +2,22 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
-	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // producePage is the form that writes a record.
@@ -31,8 +33,7 @@ type producePage struct {
 	KeySchema, ValueSchema schemaChoice
 	Message                string // the Protobuf message type of the value; empty for the first one of the schema
 	Command                suggest.Line
-	Written                string // partition and offset of the record just written
-	WrittenAt              string
+	Last                   string // the path of the record that the form has written before
 	Failure                *displayedError
 	Hidden                 *displayedError // why the schemas are not known
 }
@@ -68,7 +69,7 @@ func (v *pageRequest) encode(c schemaChoice, what, text, message string) ([]byte
 		return nil, inputError(fmt.Sprintf("no schema of subject %s is known", c.Subject))
 	}
 	// Compiling a schema and encoding with it can cost as much as a page of records, and comes before the check for Write.
-	end, err := v.h.reads.begin(v.who.Principal)
+	end, err := v.beginRead()
 	if err != nil {
 		return nil, err
 	}
@@ -109,6 +110,9 @@ func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 	p := &producePage{Topic: t.name, Partitions: len(t.partitions), Partition: v.trimmedFormValue("partition"), Key: v.r.FormValue("key"),
 		Value: normalizeLineEnds(v.r.FormValue("value")), Headers: normalizeLineEnds(v.r.FormValue("headers")), Delete: v.trimmedFormValue("delete") != ""}
 	p.Partitioner = v.trimmedFormValue("partitioner")
+	if partition, offset, err := parsePlace(v.r.FormValue("last")); err == nil {
+		p.Last = fmt.Sprintf("/topics/%s/records/%d/%d", t.name, partition, offset)
+	}
 	arguments := []string{t.name, p.Value}
 	var words []string
 	if p.Delete {
@@ -159,28 +163,66 @@ func (v *pageRequest) submitProduceForm() error {
 	if v.serveCommandIfRequested(p.Command) {
 		return nil
 	}
-	if partition, offset, err := v.produce(p, t); err != nil {
-		p.Failure = v.toDisplayedError(err)
-	} else {
-		p.Written, p.WrittenAt = fmt.Sprintf("partition %d, offset %d", partition, offset), fmt.Sprintf("%d/%d", partition, offset)
+	record, err := v.recordOfForm(p, t)
+	var plan *ops.WritePlan
+	if err == nil {
+		plan, err = ops.PlanWrite(v.ctx, v.newOpsClient(), t.name, []*kgo.Record{record})
+	}
+	var results ops.Results
+	if err == nil {
+		results, err = plan.Execute(v.ctx, v.newOpsClient(), ops.Unconfirmed)
+	}
+	switch {
+	case err == nil:
+		return v.succeed(fmt.Sprintf("Written: partition %d, offset %d.", record.Partition, record.Offset), "/topics/"+t.name+"/write",
+			"partition", p.Partition, "partitioner", p.Partitioner, "message", p.Message, "last", fmt.Sprintf("%d/%d", record.Partition, record.Offset))
+	case len(results.With(ops.Unknown)) > 0:
+		p.Failure = v.describeUnknownOutcome(err, "The record may have been written: look at the topic before you write it again.")
+	default:
+		p.Failure = v.toDisplayedError(writeError(err, t.name))
 	}
 	return v.showPage("write", p.Topic+": write a record", "topics", p)
 }
 
-func (v *pageRequest) produce(p *producePage, t *topicMetadata) (partition int32, offset int64, err error) {
-	record := protocol.Record{Timestamp: time.Now().UnixMilli()}
+// describeUnknownOutcome explains the error of a change that may have been made. The advice comes first.
+func (v *pageRequest) describeUnknownOutcome(err error, advice string) *displayedError {
+	reason := incident.Reason(err)
+	if code, ok := errors.AsType[*kerr.Error](err); ok {
+		reason = code.Description
+	}
+	return &displayedError{Text: advice + " " + toSentence(reason)}
+}
+
+// writeError converts an error of a write into the errors that pages explain.
+func writeError(err error, topic string) error {
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return &deniedError{acl.Write, acl.Topic(topic)}
+	}
+	if failed, ok := errors.AsType[*ops.Error](err); ok {
+		if code, isResponse := errors.AsType[*kerr.Error](err); isResponse || failed.Err == nil {
+			if failed.Reason == "" {
+				return inputError(failed.Op + ": " + code.Description)
+			}
+			return inputError(failed.Error())
+		}
+	}
+	return err
+}
+
+func (v *pageRequest) recordOfForm(p *producePage, t *topicMetadata) (record *kgo.Record, err error) {
+	record = &kgo.Record{}
 	if p.Key != "" {
 		if record.Key, err = v.encode(p.KeySchema, "key", p.Key, ""); err != nil {
-			return 0, 0, err
+			return nil, err
 		}
 	}
 	if !p.Delete {
 		if record.Value, err = v.encode(p.ValueSchema, "value", p.Value, p.Message); err != nil {
-			return 0, 0, err
+			return nil, err
 		}
 	}
-	if partition, err = choosePartition(p, t, record.Key); err != nil {
-		return 0, 0, err
+	if record.Partition, err = choosePartition(p, t, record.Key); err != nil {
+		return nil, err
 	}
 	for line := range strings.Lines(p.Headers) {
 		if line = strings.TrimSpace(line); line == "" {
@@ -188,37 +230,11 @@ func (v *pageRequest) produce(p *producePage, t *topicMetadata) (partition int32
 		}
 		name, value, ok := strings.Cut(line, "=")
 		if !ok {
-			return 0, 0, inputError(fmt.Sprintf("write headers as name=value, one per line, not as %s", line))
+			return nil, inputError(fmt.Sprintf("write headers as name=value, one per line, not as %s", line))
 		}
-		record.Headers = append(record.Headers, protocol.Header{Key: []byte(name), Value: []byte(value)})
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
-	offset, err = v.appendRecords(t, partition, record)
-	return partition, offset, err
-}
-
-// appendRecords writes one batch, and returns its base offset.
-func (v *pageRequest) appendRecords(t *topicMetadata, partition int32, all ...protocol.Record) (int64, error) {
-	leader := t.partitions[partition].Leader
-	if leader < 0 {
-		return 0, inputError(fmt.Sprintf("partition %d has no leader", partition))
-	}
-	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, all...)
-	if err != nil {
-		return 0, err
-	}
-	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = 9, -1, int32(pageTimeout.Milliseconds()/2)
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: t.name, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}}}}
-	resp, err := sendRequest[*kmsg.ProduceResponse](v.cluster, leader, req)
-	if err != nil {
-		return 0, err
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			return p.BaseOffset, responseError(p.ErrorCode, p.ErrorMessage, acl.Write, acl.Topic(t.Topic))
-		}
-	}
-	return 0, protocol.ErrUnknownServerError
+	return record, nil
 }
 
 // choosePartition returns the partition for a new record. It uses the partition given in the form, or else the one that

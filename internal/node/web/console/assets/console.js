@@ -70,10 +70,31 @@ function offerRecords(within) {
 	}
 }
 
+// "Select all" also selects the matches on other pages. A choice of single rows ends that.
 function offerSelection(within) {
-	within.querySelector("[data-select-all]")?.append(element("input", {type: "checkbox", ariaLabel: "Select all", onchange() {
-		for (const box of this.form.querySelectorAll("[name=record]")) box.checked = this.checked;
-	}}));
+	const cell = within.querySelector("[data-select-all]");
+	if (!cell) return;
+	const selectAll = cell.appendChild(element("input", {type: "checkbox", ariaLabel: "Select all"})), form = selectAll.form;
+	form.addEventListener("change", ({target}) => {
+		if (target.name === "record") selectAll.checked = form.elements.all.checked = false;
+		else if (target === selectAll || target.checked) {
+			for (const box of form.querySelectorAll("[type=checkbox]")) box.checked = target.checked;
+		}
+	});
+}
+
+// A time or an offset has no effect with a start such as "Newest", so each of the two fields adjusts the other.
+for (const start of document.querySelectorAll("select[data-from]")) {
+	const at = start.form.elements.at, takesValue = () => ["offset", "before", "time"].includes(start.value);
+	let isGuessed = false;
+	start.addEventListener("input", () => {
+		isGuessed = false;
+		if (!takesValue()) at.value = "";
+	});
+	at.addEventListener("input", () => {
+		isGuessed ||= !takesValue();
+		if (isGuessed) start.value = !at.value ? start.options[0].value : /^\d{1,12}$/.test(at.value.trim()) ? "offset" : "time";
+	});
 }
 
 function offerSamples(within) {
@@ -97,7 +118,7 @@ function offerSamples(within) {
 	}
 }
 
-// The class has an effect only on a narrow screen; see console.css.
+// The class stacks the cells on a narrow screen, and narrows them on a wide one; see console.css.
 function stackWideTables(within) {
 	for (const frame of within.querySelectorAll(".table:not(.stacks, .cards)")) {
 		if (frame.scrollWidth <= frame.clientWidth && !frame.matches(".records")) continue;
@@ -134,16 +155,33 @@ function enhance(within) {
 enhance(document);
 
 const fresh = document.querySelector("[data-refresh]");
+let refreshedAt = new Date();
+
+// A refresh would close what the person has opened, and drop a selection. The page then keeps its old figures, and says so.
+// Otherwise it could call a cluster healthy all through an outage.
+const pausedNote = element("p", {className: "note warn paused", role: "status", hidden: true});
+function showPaused(isPaused) {
+	pausedNote.hidden = !isPaused;
+	if (isPaused) pausedNote.replaceChildren(`Paused while a part of the page is open or selected. It shows the state of ${refreshedAt.toISOString().slice(11, 19)} UTC. `,
+		element("a", {href: "", textContent: "Refresh"}));
+}
+function isInUse() {
+	const hasFocus = fresh.contains(document.activeElement) && !document.activeElement.matches(".opens, summary:not(:focus-visible)");
+	return hasFocus || !getSelection().isCollapsed || fresh.querySelector("details[open], .opened, input:checked, .pointer[d]:is(svg:hover *)") !== null;
+}
 async function refresh() {
-	if (document.hidden || !getSelection().isCollapsed || fresh.querySelector("details[open], .opened, input:checked, .pointer[d]:is(svg:hover *)")) return;
+	if (document.hidden) return;
+	if (isInUse()) return showPaused(true);
 	const address = new URL(location.href);
 	if (fresh.dataset.shown) address.searchParams.set("shown", fresh.dataset.shown);
-	const response = await fetch(address).catch(() => null);
+	const response = await fetch(address, {signal: AbortSignal.timeout(30000)}).catch(() => null);
 	const text = response && response.ok ? await response.text().catch(() => null) : null;
 	document.querySelector("[data-stale]").hidden = text !== null;
 	const next = text && new DOMParser().parseFromString(text, "text/html").querySelector("[data-refresh]");
-	// The focus of the keyboard stays where it is.
-	if (!next || fresh.contains(document.activeElement) && !document.activeElement.matches(".opens, summary:not(:focus-visible)") || fresh.querySelector(".opened")) return;
+	showPaused(isInUse());
+	if (isInUse() || text === null) return;
+	refreshedAt = new Date();
+	if (!next) return;
 	const scrolled = [...fresh.querySelectorAll(".table")].map(t => t.scrollLeft);
 	fresh.replaceChildren(...next.childNodes);
 	fresh.querySelectorAll(".table").forEach((t, i) => { t.scrollLeft = scrolled[i] || 0; });
@@ -151,7 +189,11 @@ async function refresh() {
 	enhance(fresh);
 }
 function refreshLater() { setTimeout(() => refresh().finally(refreshLater), fresh.dataset.refresh * 1000); }
-if (fresh) refreshLater();
+if (fresh) {
+	fresh.after(pausedNote);
+	refreshLater();
+	document.addEventListener("visibilitychange", refresh); // a hidden tab has not been refreshed
+}
 
 // A page of a search ends after a short time. This loads the next ones and adds their records, until the list is full. A live
 // search does not end, and keeps its newest matches.

@@ -1,0 +1,75 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+)
+
+// ReadIncidents asks brokers for their open incidents. A broker of Apache Kafka has none, and is in neither result.
+func ReadIncidents(ctx context.Context, client Client, brokers []int32) (map[int32][]incident.Incident, Unreported) {
+	lists, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) ([]incident.Incident, error) {
+		return adminapi.Incidents.All(ctx, broker, adminapi.None{})
+	})
+	maps.DeleteFunc(unreported, func(_ int32, err error) bool { return errors.Is(err, adminapi.ErrNotSupported) })
+	return lists, unreported
+}
+
+// ReadNotices returns the applications whose notices concern a subject, as far as the brokers report them.
+func ReadNotices(ctx context.Context, client Client, brokers []int32, subject incident.Subject) []incident.Application {
+	lists, _ := collectReports(client, brokers, func(broker kmsg.Requestor) ([]incident.Incident, error) {
+		return adminapi.Notices.All(ctx, broker, subject)
+	})
+	applications, _ := incident.ByApplication(incident.Merge(lists))
+	return applications
+}
+
+// FindSilent returns the brokers that do not respond. It needs no permission.
+func FindSilent(ctx context.Context, client Client, brokers []int32) Unreported {
+	_, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) (*statsapi.Response, error) {
+		return adminapi.Statistics.Call(ctx, broker, statsapi.Question{})
+	})
+	maps.DeleteFunc(unreported, func(_ int32, err error) bool { return errors.Is(err, adminapi.ErrNotSupported) })
+	return unreported
+}
+
+// readIncidents sets Incidents, IncidentsErr and Unreported.
+func (c *Cluster) readIncidents(ctx context.Context, s *State) {
+	var live []int32
+	for _, b := range s.Brokers {
+		if b.Live {
+			live = append(live, b.ID)
+		}
+	}
+	lists, unreported := ReadIncidents(ctx, directClient{c.client, c, s}, live)
+	s.Incidents = incident.Merge(lists)
+	silent := slices.Sorted(maps.Keys(unreported))
+	if len(lists) == 0 && len(silent) > 0 {
+		s.IncidentsErr = unreported[silent[0]]
+		return
+	}
+	s.Unreported = silent
+}
+
+// directClient reaches the brokers of a state by their addresses; see [Cluster.At].
+type directClient struct {
+	Client
+	cluster *Cluster
+	state   *State
+}
+
+// RequestBroker implements Client.
+func (c directClient) RequestBroker(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
+	broker, err := c.cluster.At(c.state.Broker(id).Address)
+	if err != nil {
+		return nil, err
+	}
+	return broker.Request(ctx, req)
+}
