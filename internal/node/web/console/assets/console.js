@@ -5,6 +5,7 @@
 
 for (const form of document.querySelectorAll("form[data-command]")) {
 	const shown = form.querySelector(".command code");
+	if (!shown) continue; // no command does what the form does
 	let timer, sent = 0;
 	form.addEventListener("input", () => {
 		clearTimeout(timer);
