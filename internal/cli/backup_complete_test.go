@@ -69,7 +69,7 @@ func (o *operator) expectRestored(dir, topic, values string) {
 	o.expectRun("consume restored-"+topic+" --from-beginning --exit", 0, values, "")
 }
 
-func TestBackupNamesWhatItsUserMayNotSee(t *testing.T) {
+func TestCommandsNameWhatTheirUserMayNotSee(t *testing.T) {
 	t.Parallel()
 	o := oneBroker(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", "offsets.topic.num.partitions=1",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_backup="secret";`,
@@ -88,6 +88,11 @@ func TestBackupNamesWhatItsUserMayNotSee(t *testing.T) {
 	o.incompleteBackup("any topics that match * and are hidden", asUser("--no-records")...)
 	o.backup(asUser("shop.*")...)
 	o.backup(asUser("shop.orders")...)
+	target := oneBroker(t)
+	o.expect("the copy lacks any topics that match *", o.run(1, asUser("copy", "*", "--to", target.bootstrap)...))
+	target.expectRun("consume shop.orders --from-beginning --exit", 0, "one", "")
+	o.expect("cannot check any topics that match *", o.run(1, asUser("cluster", "hanging-transactions")...))
+	o.run(0, asUser("cluster", "hanging-transactions", "shop.orders")...)
 
 	run(allow + "--operation Read --topic *")
 	o.incompleteBackup("the topic payments: cannot read the settings", asUser("*")...)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
@@ -102,7 +103,20 @@ func (o *hangingTxnOptions) run(ctx context.Context, a *admin, topics []string) 
 		rows = append(rows, row)
 	}
 	shown := a.env.show(rows, func(w io.Writer) error { return o.write(w, rows) })
+	if len(topics) == 0 {
+		errs = append(errs, a.checkSeesAllTopics(ctx))
+	}
 	return errors.Join(append(errs, shown)...)
+}
+
+// checkSeesAllTopics returns an error if the ACLs can hide topics from this user. The command has not looked at those.
+func (a *admin) checkSeesAllTopics(ctx context.Context) error {
+	hidden, err := a.HiddenTopics(ctx, "*")
+	if len(hidden) == 0 {
+		return err
+	}
+	return &session.Failure{What: "cannot check " + session.EscapeControls(strings.Join(hidden, "; ")), Why: "the user may not describe such a topic",
+		Advice: "Allow Read on all topics, or name the topics."}
 }
 
 func (o *hangingTxnOptions) write(w io.Writer, rows []hangingTxnRow) error {

@@ -36,7 +36,8 @@ record keeps its partition, key, headers and timestamp, and schemas keep their i
 All of them are read and checked before the first is written. Offsets start at 0 in the copy; with --groups, consumer
 groups resume there at the same records. A target topic that already has records is rejected, unless --append is given.
 ` + retentionDetail + `
-The exit code is 1 if the copy lacks records, because a transaction stays open for --timeout or retention deletes them.
+The exit code is 1 if the copy lacks something: records behind a transaction that stays open for --timeout, records that
+retention has deleted during the copy, or topics that match a pattern and that the user may not see.
 A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, can skip records in the copy.
   barnabas copy --from prod:9092 --to localhost:9092 'orders*' --since -1d --max 10000`,
 		complete: []string{"topic"},

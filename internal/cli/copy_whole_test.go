@@ -97,4 +97,5 @@ func TestCopyWorksWithOldReleases(t *testing.T) {
 	oldest := oneBroker(t, "as=0.10")
 	oldest.run(0, "produce", "orders", "--no-idempotence", "a", "b")
 	oldest.expect("a\nb\n", oldest.values("orders"))
+	oldest.expect("no transaction hangs", oneBroker(t, "as=0.10").run(0, "cluster", "hanging-transactions"))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -68,11 +69,8 @@ type Cluster struct {
 	Registry func() (*sr.Client, error)
 }
 
-func (c *Cluster) admin() *kadm.Client {
-	admin := kadm.NewClient(c.Client)
-	admin.SetTimeoutMillis(int32(min(c.Timeout.Milliseconds(), 1<<31-1)))
-	return admin
-}
+// admin returns the operations on the cluster. It is not closed, because it has only the cluster's client.
+func (c *Cluster) admin() *ops.Admin { return ops.NewAdmin(c.Client, c.Timeout, nil) }
 
 func (c *Cluster) metadata(ctx context.Context) (kadm.Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
@@ -106,6 +104,18 @@ func chooseTopics(names, patterns []string) ([]string, error) {
 // nonInternalTopics returns the names of the topics that are not internal, in order. Each cluster manages its own internal ones.
 func nonInternalTopics(all kadm.TopicDetails) []string {
 	return slices.DeleteFunc(all.Names(), func(name string) bool { return all[name].IsInternal })
+}
+
+// hiddenTopics returns a lack for each part of the patterns in which the user may not describe topics.
+func (c *Cluster) hiddenTopics(ctx context.Context, patterns []string) (lacks []Lack, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	hidden, err := c.admin().HiddenTopics(ctx, patterns...)
+	for _, what := range hidden {
+		lacks = append(lacks, Lack{What: what, Why: "the user may not describe such a topic",
+			advice: "Allow Read and DescribeConfigs there, or name only the topics and prefixes that the user may read."})
+	}
+	return lacks, err
 }
 
 // describedTopics is the result of describeTopics.

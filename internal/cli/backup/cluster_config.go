@@ -61,26 +61,25 @@ type User struct {
 }
 
 // read fills in the configuration of a cluster, and returns warnings about settings that cannot be read.
-func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (hasAuthorizer bool, warnings []string, err error) {
+func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []string, err error) {
 	if c.ACLs, err = source.acls(ctx); err != nil && !errors.Is(err, kerr.SecurityDisabled) {
-		return false, nil, err
+		return nil, err
 	}
-	hasAuthorizer = err == nil
 	ctx, cancel := context.WithTimeout(ctx, source.Timeout)
 	defer cancel()
 	defaults, err := source.admin().DescribeBrokerConfigs(ctx)
 	if err != nil {
-		return false, nil, wrapError(err, "cannot read settings")
+		return nil, wrapError(err, "cannot read settings")
 	}
 	for _, d := range defaults {
 		if d.Err != nil {
-			return false, nil, wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings for all brokers")
+			return nil, wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings for all brokers")
 		}
 		c.Settings, warnings = portableSettings(d.Configs, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	}
 	quotas, err := source.admin().DescribeClientQuotas(ctx, false, nil)
 	if err != nil {
-		return false, nil, wrapError(err, "cannot read quotas")
+		return nil, wrapError(err, "cannot read quotas")
 	}
 	for _, q := range quotas {
 		saved := Quota{Entity: map[string]*string{}, Values: map[string]float64{}}
@@ -98,7 +97,7 @@ func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (hasAuthorize
 			c.Users = append(c.Users, User{User: u.User, Mechanism: credential.Mechanism.String(), Iterations: credential.Iterations})
 		}
 	}
-	return hasAuthorizer, warnings, wrapError(err, "cannot list users")
+	return warnings, wrapError(err, "cannot list users")
 }
 
 // acls returns all ACLs. The error wraps kerr.SecurityDisabled if the cluster has no authorizer.

@@ -29,7 +29,8 @@ type CopyOptions struct {
 // them once more, so that they are never on a disk in between.
 //
 // A partition or a group that cannot be read is an error, because nothing is written yet. But a source can always have an open
-// transaction, and retention can overtake either read. The records that these cost are in [Plan.Lacks].
+// transaction, and retention can overtake either read. The records that these cost are in [Plan.Lacks], and so are the
+// topics that the user may not see.
 //
 // The registry's own topic is copied whole, because a part of it would give ids to other schemas.
 func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions) (*Plan, error) {
@@ -54,6 +55,9 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	}
 	p, topics := &Plan{target: target, retention: options.Retention}, described.topics
 	p.Warnings = described.warnings
+	if p.Lacks, err = source.hiddenTopics(ctx, options.Topics); err != nil {
+		return nil, err
+	}
 	// The registry's topic is read last, so that it has the schemas of all copied records.
 	if i := slices.Index(names, metadata.SchemasTopic); i >= 0 {
 		topics = slices.Concat(topics[:i], topics[i+1:], topics[i:i+1])

@@ -167,12 +167,12 @@ func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Off
 	var errs []error
 	for group, all := range byGroup {
 		limited, cancel := context.WithTimeout(ctx, c.Timeout)
-		err := c.admin().CommitAllOffsets(limited, group, all)
+		err := c.admin().CommitWithMetadata(limited, group, topic, all[topic])
 		cancel()
 		if err == nil {
 			groups++
 		}
-		errs = append(errs, wrapError(err, "cannot commit the offsets of group %s in %s", group, topic))
+		errs = append(errs, err)
 	}
 	return groups, errors.Join(errs...)
 }

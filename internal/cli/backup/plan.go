@@ -44,7 +44,7 @@ type TopicReport struct {
 // Plan is a restore or a copy that has passed its checks. Its Report says what [Plan.Execute] is to do.
 type Plan struct {
 	Report
-	// Lacks has the records of the source that a copy leaves out. Execute can add more.
+	// Lacks has what a copy leaves out. Execute can add more.
 	Lacks     []Lack
 	target    *Cluster
 	retention RetentionOptions

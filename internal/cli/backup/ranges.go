@@ -12,21 +12,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
-	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 )
 
 // transactionPause is the time between two looks at an open transaction.
 const transactionPause = 100 * time.Millisecond
 
-// offsetLister is a method of the admin client, such as ListEndOffsets.
+// offsetLister is a method of [ops.Admin], such as ListEndOffsets.
 type offsetLister = func(context.Context, ...string) (kadm.ListedOffsets, error)
 
 // listOffsets returns an offset or an error for each partition of a topic. The index is the partition.
 func (c *Cluster) listOffsets(ctx context.Context, topic string, list offsetLister) ([]kadm.ListedOffset, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	listed, err := ops.WithErrors(list(ctx, topic))
+	listed, err := list(ctx, topic)
 	if whole, hasFailed := listed.Lookup(topic, -1); err == nil && hasFailed {
 		err = whole.Err
 	}

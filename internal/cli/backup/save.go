@@ -116,28 +116,18 @@ func (s *saver) manifestWithoutRecords(ctx context.Context) (m *Manifest, chosen
 		s.lacks = append(s.lacks, newLack(name, "the topic "+name, described.failed[name]))
 	}
 	chosen = slices.DeleteFunc(chosen, func(name string) bool { return described.failed[name] != nil })
-	hasAuthorizer, warnings, err := m.ClusterConfig.read(ctx, s.source)
-	s.warnings = append(described.warnings, warnings...)
-	if err == nil && hasAuthorizer {
-		err = s.noteHiddenTopics(ctx, m.ACLs)
+	warnings, err := m.ClusterConfig.read(ctx, s.source)
+	if err != nil {
+		return nil, nil, err
 	}
-	return m, chosen, err
-}
-
-// noteHiddenTopics adds a lack if the user may not see all topics that it has asked for. Without any, it has asked for all definitions.
-func (s *saver) noteHiddenTopics(ctx context.Context, acls []ACL) error {
+	s.warnings = append(described.warnings, warnings...)
 	patterns := s.options.Topics
-	if len(patterns) == 0 {
+	if len(patterns) == 0 { // the user has asked only for the definitions, and so for all of them
 		patterns = []string{"*"}
 	}
-	for _, pattern := range patterns {
-		lacks, err := s.source.hiddenTopics(ctx, pattern, acls)
-		if err != nil {
-			return err
-		}
-		s.lacks = append(s.lacks, lacks...)
-	}
-	return nil
+	hidden, err := s.source.hiddenTopics(ctx, patterns)
+	s.lacks = append(s.lacks, hidden...)
+	return m, chosen, err
 }
 
 // saveTopic writes the file of a topic, and fills in what the manifest says about its records. What the cluster does not deliver

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
@@ -406,39 +407,21 @@ func (c *Cluster) importSchemas(ctx context.Context, schemas []Schema) error {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, c.Timeout)
-		err := registry.DeleteSchema(limited, s.Subject, s.Version, sr.SoftDelete)
+		err := ops.MarkSchemaDeleted(limited, registry, s.Subject, s.Version)
 		cancel()
 		if err != nil {
-			return wrapError(err, "cannot mark version %d of %s as deleted", s.Version, s.Subject)
+			return err
 		}
 	}
 	return nil
 }
 
-// importSchema puts the subject in the mode IMPORT for one request. An interrupt does not end it, because producers cannot
-// register schemas in that mode.
+// importSchema registers one schema with its id. An interrupt does not end it, because that could leave the subject in the mode IMPORT.
 func (c *Cluster) importSchema(ctx context.Context, registry *sr.Client, s *Schema) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 4*c.Timeout)
 	defer cancel()
-	before := registry.Mode(ctx, s.Subject)[0]
-	if before.Err != nil && !hasStatus(before.Err, http.StatusNotFound) {
-		return before.Err
-	}
-	if err := registry.SetMode(sr.WithParams(ctx, sr.Force), sr.ModeImport, s.Subject)[0].Err; err != nil {
+	if err := ops.ImportSchema(ctx, registry, s.Subject, s.ID, registered{Content: s.Content, ID: s.ID, Version: s.Version}); err != nil {
 		return err
 	}
-	var resp registered
-	err := registry.Do(ctx, http.MethodPost, subjectPath(s.Subject)+"/versions", registered{Content: s.Content, ID: s.ID, Version: s.Version}, &resp)
-	if err == nil && resp.ID != s.ID {
-		err = fmt.Errorf("the registry has given it the id %d", resp.ID)
-	}
-	if err == nil {
-		err = checkGUID(ctx, registry, s)
-	}
-	if before.Err != nil { // the subject had no mode of its own
-		reset := registry.ResetMode(ctx, s.Subject)
-		return cmp.Or(err, reset[0].Err)
-	}
-	restored := registry.SetMode(sr.WithParams(ctx, sr.Force), before.Mode, s.Subject)
-	return cmp.Or(err, restored[0].Err)
+	return checkGUID(ctx, registry, s)
 }

@@ -258,7 +258,7 @@ func (c *Cluster) createTopic(ctx context.Context, t *Topic, replaced map[string
 	for key, value := range settings {
 		configs[key] = &value
 	}
-	create := c.admin().CreateTopics
+	create := c.admin().Client.CreateTopics
 	if validateOnly {
 		create = c.admin().ValidateCreateTopics
 	}

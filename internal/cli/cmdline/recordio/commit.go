@@ -1,52 +1,6 @@
 package recordio
 
-import (
-	"cmp"
-	"context"
+import "github.com/barnabas-broker/barnabas/internal/client/ops"
 
-	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-)
-
-// CommitAsMember commits offsets for a client that has joined the group, in as many requests as they need. It stops at the first
-// error.
-func CommitAsMember(ctx context.Context, cl *kgo.Client, group string, offsets map[string]map[int32]kgo.EpochOffset) error {
-	var all []ops.OffsetChange
-	for topic, partitions := range offsets {
-		for partition := range partitions {
-			all = append(all, ops.OffsetChange{Topic: topic, Partition: partition})
-		}
-	}
-	for _, part := range ops.SplitCommit(group, all) {
-		some := map[string]map[int32]kgo.EpochOffset{}
-		for _, c := range part {
-			if some[c.Topic] == nil {
-				some[c.Topic] = map[int32]kgo.EpochOffset{}
-			}
-			some[c.Topic][c.Partition] = offsets[c.Topic][c.Partition]
-		}
-		var failure error
-		cl.CommitOffsetsSync(ctx, some, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
-			failure = err
-			if err == nil {
-				failure = firstCommitError(resp)
-			}
-		})
-		if failure != nil {
-			return failure
-		}
-	}
-	return nil
-}
-
-func firstCommitError(resp *kmsg.OffsetCommitResponse) error {
-	var code int16
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			code = cmp.Or(code, p.ErrorCode)
-		}
-	}
-	return kerr.ErrorForCode(code)
-}
+// CommitAsMember is [ops.CommitAsMember], for the tools of Kafka.
+var CommitAsMember = ops.CommitAsMember

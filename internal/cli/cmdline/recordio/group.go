@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -30,7 +31,7 @@ func (c *consumer) groupOptions(forget func(map[string][]int32)) []kgo.Opt {
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { forget(lost) }),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, cl *kgo.Client, revoked map[string][]int32) {
 			forget(revoked)
-			_ = CommitAsMember(ctx, cl, c.o.Group, cl.MarkedOffsets()) // after a failure, the next owner only reads records again
+			_ = ops.CommitAsMember(ctx, cl, c.o.Group, cl.MarkedOffsets()) // after a failure, the next owner only reads records again
 		}),
 	}
 }
@@ -129,7 +130,7 @@ func (c *consumer) checkJoinsInTime(began time.Time) error {
 func (c *consumer) commit(offsets map[string]map[int32]kgo.EpochOffset) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.e.Ctx), c.e.Timeout)
 	defer cancel()
-	return session.WrapFailure(CommitAsMember(ctx, c.cl, c.o.Group, offsets), "cannot commit offsets of group %s", c.o.Group)
+	return session.WrapFailure(ops.CommitAsMember(ctx, c.cl, c.o.Group, offsets), "cannot commit offsets of group %s", c.o.Group)
 }
 
 // readFromLeaders limits Fetch to the last version without redirections (KIP-392). A member that takes silence for the end would

@@ -1,0 +1,86 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sr"
+)
+
+// This file has the requests that only a restore or a copy sends. They make no checks: what has existed in the source is accepted.
+
+// PreviewTopic asks whether the cluster would create a topic, and returns the settings that it would have, with the defaults. Brokers
+// before 2.4 report none.
+func (a *Admin) PreviewTopic(ctx context.Context, name string, partitions int32, replicas int16, own map[string]string) (map[string]string, error) {
+	asked := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: replicas}
+	for key, value := range own {
+		asked.Configs = append(asked.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+	}
+	req := &kmsg.CreateTopicsRequest{TimeoutMillis: a.TimeoutMs, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{asked}}
+	resp, err := Request[*kmsg.CreateTopicsResponse](ctx, a, req)
+	if err == nil && len(resp.Topics) != 1 {
+		err = errNoResponse
+	}
+	if err != nil {
+		return nil, wrapError(err, "cannot create topic %s", name)
+	}
+	result, settings := resp.Topics[0], map[string]string{}
+	for _, c := range result.Configs {
+		settings[c.Name] = orEmpty(c.Value)
+	}
+	return settings, ResponseError(result.ErrorCode, result.ErrorMessage, "cannot create topic %s", name)
+}
+
+// CommitWithMetadata commits offsets of one topic for a group without members. Unlike a reset, it keeps the metadata that the
+// group's consumers have stored with them.
+func (a *Admin) CommitWithMetadata(ctx context.Context, group, topic string, byPartition map[int32]kadm.Offset) error {
+	var all []OffsetChange
+	for partition := range byPartition {
+		all = append(all, OffsetChange{Topic: topic, Partition: partition})
+	}
+	for _, part := range SplitCommit(group, all) {
+		var some kadm.Offsets
+		for _, c := range part {
+			some.Add(byPartition[c.Partition])
+		}
+		if err := a.CommitAllOffsets(ctx, group, some); err != nil {
+			return wrapError(err, "cannot commit the offsets of group %s in %s", group, topic)
+		}
+	}
+	return nil
+}
+
+// ImportSchema registers a version that has its id already. version is the body of the request, and has that id too. The subject is
+// in the mode IMPORT for this one request. Producers cannot register schemas in that mode, so ctx should not end at an interrupt.
+func ImportSchema(ctx context.Context, registry *sr.Client, subject string, id int, version any) error {
+	before := registry.Mode(ctx, subject)[0]
+	if before.Err != nil && RegistryStatus(before.Err) != http.StatusNotFound {
+		return before.Err
+	}
+	if err := registry.SetMode(sr.WithParams(ctx, sr.Force), sr.ModeImport, subject)[0].Err; err != nil {
+		return err
+	}
+	var resp struct {
+		ID int `json:"id"`
+	}
+	err := registry.Do(ctx, http.MethodPost, "/subjects/"+url.PathEscape(subject)+"/versions", version, &resp)
+	if err == nil && resp.ID != id {
+		err = fmt.Errorf("the registry has given it the id %d", resp.ID)
+	}
+	if before.Err != nil { // the subject had no mode of its own
+		reset := registry.ResetMode(ctx, subject)
+		return cmp.Or(err, reset[0].Err)
+	}
+	restored := registry.SetMode(sr.WithParams(ctx, sr.Force), before.Mode, subject)
+	return cmp.Or(err, restored[0].Err)
+}
+
+// MarkSchemaDeleted soft-deletes an imported version that was so in the source.
+func MarkSchemaDeleted(ctx context.Context, registry *sr.Client, subject string, version int) error {
+	return wrapError(registry.DeleteSchema(ctx, subject, version, sr.SoftDelete), "cannot mark version %d of %s as deleted", version, subject)
+}
