@@ -68,7 +68,7 @@ func aclListCommand() *command {
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				list, err := a.SelectACLs(ctx, o.SelectedFilters(p))
+				list, err := ops.SelectACLs(ctx, a.AsClient(), o.SelectedFilters(p))
 				if err != nil {
 					return err
 				}
@@ -81,7 +81,7 @@ func aclListCommand() *command {
 func aclCreateCommand() *command {
 	var o aclflags.Options
 	return &command{
-		name: "create", controllers: true, summary: "Create ACLs", detail: `
+		name: "create", controllers: true, needsExecute: "if the ACLs lock out the last administrator", summary: "Create ACLs", detail: `
 For example:
   barnabas acl create --allow-principal User:alice --producer --topic orders
   barnabas acl create --allow-principal User:bob --consumer --topic orders --group billing
@@ -95,9 +95,12 @@ For example:
 			if err != nil {
 				return err
 			}
-			o.WarnOfHostNames(e.Stderr)
 			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
-				if err := a.CreateACLs(ctx, list); err != nil {
+				plan, err := ops.PlanACLCreation(ctx, a.AsClient(), list)
+				if err != nil {
+					return err
+				}
+				if _, err := a.executePlan(ctx, plan); err != nil {
 					return err
 				}
 				e.warnOfDeniedNames(ctx, a, list)
@@ -139,27 +142,29 @@ lists the ACLs and asks for confirmation, unless --execute is given.`,
 				return err
 			}
 			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
-				list, err := a.SelectACLs(ctx, filters)
+				plan, err := ops.PlanACLDeletion(ctx, a.AsClient(), filters, !o.Force)
 				if err != nil {
 					return err
 				}
-				if len(list) > 0 && !o.Force {
-					for i := range list {
-						fmt.Fprintln(e.Stderr, ops.FormatACL(&list[i]))
+				if len(plan.ACLs) > 0 && !o.Force {
+					for i := range plan.ACLs {
+						fmt.Fprintln(e.Stderr, ops.FormatACL(&plan.ACLs[i]))
 					}
-					if !e.confirm(fmt.Sprintf("Delete %d ACLs? (y/n) ", len(list))) {
+					e.printPlanWarnings(plan.Warnings)
+					if !e.confirm(fmt.Sprintf("Delete %d ACLs? (y/n) ", len(plan.ACLs))) {
 						return &session.Failure{What: "nothing was deleted", Advice: "--execute deletes without asking."}
 					}
 					// The user may have taken a long time to confirm, so start a new timeout.
 					var cancel context.CancelFunc
-					ctx, cancel = context.WithTimeout(e.Ctx, e.Timeout)
+					ctx, cancel = a.stepContext()
 					defer cancel()
+					plan.Warnings = nil
 				}
-				gone, err := a.DeleteACLs(ctx, filters)
-				if err != nil {
+				e.execute = true
+				if _, err := a.executePlan(ctx, plan.Plan); err != nil {
 					return err
 				}
-				return e.showACLs(gone)
+				return e.showACLs(plan.ACLs)
 			})
 		},
 	}

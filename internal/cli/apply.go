@@ -41,7 +41,7 @@ any Kafka cluster. docs/guides/apply.md describes the files.
 		flags: func(f *cmdline.FlagSet) {
 			f.Strings(&o.files, "file", 'f', "FILE", "a file, a directory of *.yaml files, or - for standard input; may be repeated")
 			f.Bool(&o.execute, "execute", 0, "make the changes")
-			f.Bool(&o.check, "check", 0, "exit with code 4 if the cluster differs from the files")
+			f.Bool(&o.check, "check", 0, "exit with code 4 if the cluster differs from the files, or if not all of them can be compared")
 			f.Bool(&o.prune, "prune", 0, "also delete what the files do not have, within --prefix")
 			f.Bool(&o.confine, "confine", 0, "reject files that have a name outside --prefix")
 			f.Strings(&o.prefixes, "prefix", 0, "PREFIX", "with --prune or --confine: the beginning of the names that the files own; may be repeated")
@@ -117,18 +117,18 @@ func (o *applyFlags) planAndExecute(e *env, c *apply.Cluster, d *apply.Declarati
 	if err == nil && !o.check {
 		err = c.Validate(e.Ctx, plan, o.execute)
 	}
+	if err == nil && !o.check {
+		err = c.Review(e.Ctx, plan)
+	}
 	if err != nil {
 		return err
-	}
-	if !o.check {
-		c.FindDropped(e.Ctx, plan)
 	}
 	if err := e.show(plan, func(w io.Writer) error { return writeApplyPlan(w, plan) }); err != nil {
 		return err
 	}
 	confirmed := cmdline.SplitList(strings.Join(o.confirmed, ","))
 	switch {
-	case o.check && !plan.Agrees():
+	case o.check && (!plan.Agrees() || plan.IsIncomplete):
 		return session.ErrFound
 	case len(plan.Changes) == 0:
 		return nil
@@ -144,6 +144,7 @@ func (o *applyFlags) planAndExecute(e *env, c *apply.Cluster, d *apply.Declarati
 		e.WarnOfEavesdroppers()
 	}
 	if err := c.Execute(e.Ctx, plan, confirmed, e.Getenv); err != nil {
+		e.printOutcomes(plan.Results)
 		return err
 	}
 	if err := c.Await(e.Ctx, d, options); err != nil {
@@ -188,12 +189,17 @@ func writeApplyPlan(to io.Writer, plan *apply.Plan) error {
 	if err := writeRetentionLoss(w, plan.RetentionLoss); err != nil {
 		return err
 	}
+	for _, warning := range plan.Warnings {
+		fmt.Fprintln(w, "Warning:", session.EscapeControls(warning.Text))
+	}
 	for _, note := range plan.Notes {
 		fmt.Fprintln(w, "Note:", session.EscapeControls(note))
 	}
 	switch {
 	case plan.Agrees() && plan.HasUnknownPermissions:
 		fmt.Fprintln(w, "No changes, but the declared users may have permissions that the files lack.")
+	case plan.Agrees() && plan.IsIncomplete:
+		fmt.Fprintln(w, "No changes, but not all entries of the files could be compared.")
 	case plan.Agrees():
 		fmt.Fprintln(w, "No changes: the cluster agrees with the files.")
 	case len(plan.Changes) == 0:

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -52,7 +53,7 @@ checks that.`,
 
 // closeToApache finalizes the features of a closed cluster, and waits until all brokers have them. It returns the changes, which
 // are none if the cluster was closed before.
-func (a *admin) closeToApache(ctx context.Context, execute bool) ([]featureChange, error) {
+func (a *admin) closeToApache(ctx context.Context, execute bool) ([]ops.FeatureChange, error) {
 	brokers, err := a.versionsOfNodes(ctx)
 	if err != nil {
 		return nil, err
@@ -67,20 +68,20 @@ func (a *admin) closeToApache(ctx context.Context, execute bool) ([]featureChang
 		}
 	}
 	if slices.ContainsFunc(brokers, hasFinalizedLevel) {
-		return []featureChange{}, nil
+		return []ops.FeatureChange{}, nil
 	}
 	features, err := a.commonFeatures(ctx)
 	if err != nil {
 		return nil, err
 	}
-	wanted := []featureChange{{Name: metadata.LevelFeature, To: int16(metadata.FirstLevel)}}
+	wanted := []ops.FeatureChange{{Name: metadata.LevelFeature, To: int16(metadata.FirstLevel)}}
 	for _, f := range features {
 		if metadata.IsZooKeeperFeature(f.Name) {
-			wanted = append(wanted, featureChange{Name: f.Name, To: f.max})
+			wanted = append(wanted, ops.FeatureChange{Name: f.Name, To: f.max})
 		}
 	}
 	changes := effectiveFeatureChanges(features, wanted)
-	if err := a.updateFeatures(ctx, changes, !execute); err != nil || !execute {
+	if err := ops.UpdateFeatures(ctx, a.AsClient(), changes, !execute); err != nil || !execute {
 		return changes, err
 	}
 	for {

@@ -26,7 +26,7 @@ func (a *admin) updateDrainedList(ctx context.Context, op kmsg.IncrementalAlterC
 		items[i] = strconv.Itoa(int(id))
 	}
 	value := strings.Join(items, ",")
-	_, err := a.AlterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []ops.ConfigChange{{Op: op, Key: metadata.DrainedBrokersKey, Value: &value}}, false)
+	err := a.SetConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, ops.ConfigChange{Op: op, Key: metadata.DrainedBrokersKey, Value: &value})
 	// Apache Kafka does not know this setting. Version 3.9 rejects it with UNKNOWN_SERVER_ERROR.
 	if errors.Is(err, kerr.UnknownServerError) || errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) {
 		return false, nil

@@ -15,14 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// featureChange moves a cluster feature (KIP-584) to another level.
-type featureChange struct {
-	Name       string `json:"name"`
-	From       int16  `json:"from"`
-	To         int16  `json:"to"`
-	Reversible bool   `json:"reversible"` // the level can be lowered again later
-}
-
 func clusterFeaturesCommand() *command {
 	var execute, latest bool
 	return &command{
@@ -61,17 +53,17 @@ Without arguments, it lists the current levels.`,
 				}
 				if latest {
 					for _, f := range features {
-						wanted = append(wanted, featureChange{Name: f.Name, To: max(f.max, f.Level)})
+						wanted = append(wanted, ops.FeatureChange{Name: f.Name, To: max(f.max, f.Level)})
 					}
 				}
 				changes := effectiveFeatureChanges(features, wanted)
 				if len(changes) > 0 {
-					if err := a.updateFeatures(ctx, changes, !execute); err != nil {
+					if err := ops.UpdateFeatures(ctx, a.AsClient(), changes, !execute); err != nil {
 						return err
 					}
 				}
 				err = e.show(changes, func(w io.Writer) error { return writeFeatureChanges(w, changes) })
-				raisesLevel := slices.ContainsFunc(changes, func(c featureChange) bool { return c.Name == metadata.LevelFeature })
+				raisesLevel := slices.ContainsFunc(changes, func(c ops.FeatureChange) bool { return c.Name == metadata.LevelFeature })
 				if err == nil && raisesLevel {
 					fmt.Fprintf(e.Stderr, "raising %s prevents a rollback: versions of Barnabas without the new level "+
 						"cannot start in this cluster\n", metadata.LevelFeature)
@@ -86,17 +78,17 @@ Without arguments, it lists the current levels.`,
 }
 
 // parseFeatures reads arguments such as share.version=2.
-func parseFeatures(args []string) (wanted []featureChange, err error) {
+func parseFeatures(args []string) (wanted []ops.FeatureChange, err error) {
 	for _, arg := range args {
 		name, level, ok := strings.Cut(arg, "=")
 		n, err := strconv.ParseInt(level, 10, 16)
 		if !ok || name == "" || err != nil || n < 0 {
 			return nil, cmdline.Usagef("%q is not FEATURE=LEVEL, such as share.version=2", arg)
 		}
-		if slices.ContainsFunc(wanted, func(c featureChange) bool { return c.Name == name }) {
+		if slices.ContainsFunc(wanted, func(c ops.FeatureChange) bool { return c.Name == name }) {
 			return nil, cmdline.Usagef("%s is named twice", name)
 		}
-		wanted = append(wanted, featureChange{Name: name, To: int16(n)})
+		wanted = append(wanted, ops.FeatureChange{Name: name, To: int16(n)})
 	}
 	return wanted, nil
 }
@@ -164,8 +156,8 @@ func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 // effectiveFeatureChanges drops the changes to features that already have the wanted level, and marks which changes are irreversible.
 // Controllers reject a downgrade of kraft.version and of our own feature. They also reject a downgrade of metadata.version past a level that changed the
 // metadata records, and nearly every level did.
-func effectiveFeatureChanges(features []commonFeature, wanted []featureChange) []featureChange {
-	changes := []featureChange{}
+func effectiveFeatureChanges(features []commonFeature, wanted []ops.FeatureChange) []ops.FeatureChange {
+	changes := []ops.FeatureChange{}
 	for _, c := range wanted {
 		if i := slices.IndexFunc(features, func(f commonFeature) bool { return f.Name == c.Name }); i >= 0 {
 			c.From = features[i].Level
@@ -178,34 +170,6 @@ func effectiveFeatureChanges(features []commonFeature, wanted []featureChange) [
 	return changes
 }
 
-// updateFeatures asks the controller to apply the changes, or only to validate them. The controller applies all or none.
-func (a *admin) updateFeatures(ctx context.Context, changes []featureChange, validateOnly bool) error {
-	const upgrade, safeDowngrade = 1, 2
-	req := kmsg.NewPtrUpdateFeaturesRequest()
-	req.TimeoutMillis, req.ValidateOnly = a.TimeoutMs, validateOnly
-	for _, c := range changes {
-		update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-		update.Feature, update.MaxVersionLevel, update.UpgradeType = c.Name, c.To, upgrade
-		if c.To < c.From {
-			update.UpgradeType, update.AllowDowngrade = safeDowngrade, true
-		}
-		req.FeatureUpdates = append(req.FeatureUpdates, update)
-	}
-	resp, err := ops.Request[*kmsg.UpdateFeaturesResponse](ctx, a.Admin, req)
-	if err != nil {
-		return session.WrapFailure(err, "cannot change features")
-	}
-	if err := ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot change features"); err != nil {
-		return err
-	}
-	for _, r := range resp.Results { // v1 has an error code for each feature
-		if err := ops.ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func featureTable(features []featureRange) *table {
 	t := newTable("FEATURE", ">LEVEL", ">SUPPORTED")
 	for _, f := range features {
@@ -214,7 +178,7 @@ func featureTable(features []featureRange) *table {
 	return t
 }
 
-func writeFeatureChanges(w io.Writer, changes []featureChange) error {
+func writeFeatureChanges(w io.Writer, changes []ops.FeatureChange) error {
 	if len(changes) == 0 {
 		_, err := fmt.Fprintln(w, "nothing to change")
 		return err

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -126,15 +125,7 @@ func (a *admin) moveLogs(ctx context.Context, broker int32, to string, moves []l
 	for _, m := range moves {
 		set.Add(m.Topic, m.Partition)
 	}
-	resp, err := a.AlterBrokerReplicaLogDirs(ctx, broker, kadm.AlterReplicaLogDirsReq{to: set})
-	if err != nil {
-		return session.WrapFailure(err, "cannot move replicas of broker %d", broker)
-	}
-	var errs []error
-	for _, r := range resp.Sorted() {
-		errs = append(errs, session.WrapFailure(r.Err, "cannot move %s-%d", r.Topic, r.Partition))
-	}
-	return errors.Join(errs...)
+	return a.MoveLogs(ctx, broker, to, set)
 }
 
 // watchLogMoves waits until the replicas have arrived in the destination directory.

@@ -218,13 +218,13 @@ func (w *planWriter) createCAAndAdminCredentials(dir string, nodes []plannedNode
 		return err
 	}
 	password := rand.Text()
-	users, err := auth.ParseScramUsers(fmt.Sprintf("SCRAM-SHA-512=[name=%s,iterations=%d,password=%s]", adminName, userIterations, password))
+	users, err := auth.ParseScramUsers(fmt.Sprintf("SCRAM-SHA-512=[name=%s,iterations=%d,password=%s]", adminName, ops.UserIterations, password))
 	if err != nil {
 		return err
 	}
 	w.common += fmt.Sprintf("# The first start creates the administrator, once. Anyone who reads this line can log in as admin.\n"+
 		"barnabas.scram.users=SCRAM-SHA-512=[name=%s,iterations=%d,salt=\"%s\",saltedpassword=\"%s\"]\n",
-		adminName, userIterations, base64.StdEncoding.EncodeToString(users[0].Salt), base64.StdEncoding.EncodeToString(users[0].SaltedPassword()))
+		adminName, ops.UserIterations, base64.StdEncoding.EncodeToString(users[0].Salt), base64.StdEncoding.EncodeToString(users[0].SaltedPassword()))
 	text := fmt.Sprintf(`# The administrator, for --command-config of barnabas and of Kafka's commands.
 bootstrap.servers=%s
 security.protocol=SASL_SSL

@@ -13,8 +13,8 @@ import (
 // so an interrupted command leaves nothing to clean up.
 func (a *admin) setReassignmentRateLimit(ctx context.Context, bytesPerSecond int64) error {
 	value := formatNumber(bytesPerSecond)
-	_, err := a.AlterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""},
-		[]ops.ConfigChange{{Op: kmsg.IncrementalAlterConfigOpSet, Key: ops.ReassignmentRateKey, Value: &value}}, false)
+	err := a.SetConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""},
+		ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: ops.ReassignmentRateKey, Value: &value})
 	if err == nil && bytesPerSecond > 0 {
 		fmt.Fprintf(a.env.Stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n",
 			formatSize(bytesPerSecond))

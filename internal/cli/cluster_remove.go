@@ -131,7 +131,7 @@ func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Dura
 			err = a.checkRemoval(ctx, &plan)
 		}
 		if err == nil && execute && deletions > 0 {
-			err = endDeletionWaits(ctx, controller, &plan)
+			err = ops.UnregisterBroker(ctx, controller, id)
 		}
 		if err == nil && execute {
 			err = a.removeVoterAndBroker(ctx, &plan)
@@ -206,44 +206,20 @@ func (a *admin) checkRemoval(ctx context.Context, p *removePlan) error {
 	return nil
 }
 
-// endDeletionWaits lets the deletions of topics on ZooKeeper go on without the broker.
-func endDeletionWaits(ctx context.Context, controller kmsg.Requestor, p *removePlan) error {
-	req := kmsg.NewPtrUnregisterBrokerRequest()
-	req.BrokerID = p.Broker
-	resp, err := req.RequestWith(ctx, controller)
-	if err != nil {
-		return session.WrapFailure(err, "cannot unregister broker %d", p.Broker)
-	}
-	return ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker)
-}
-
 // removeVoterAndBroker removes the node from the metadata quorum first, and then unregisters the broker. In the opposite order, a failure
 // in between would leave a voter that is not listed as a broker and is easy to overlook.
 func (a *admin) removeVoterAndBroker(ctx context.Context, p *removePlan) error {
 	if p.directory != [16]byte{} {
-		req := kmsg.NewPtrRemoveRaftVoterRequest()
-		req.VoterID, req.VoterDirectoryID = p.Broker, p.directory
-		resp, err := ops.Request[*kmsg.RemoveRaftVoterResponse](ctx, a.Admin, req)
-		if err != nil {
-			return session.WrapFailure(err, "cannot remove node %d from the metadata quorum", p.Broker)
-		}
+		err := ops.RemoveVoter(ctx, a.AsClient(), p.Broker, p.directory)
 		// A node can stop being a broker and remain a controller. Only the quorum leader knows for certain that the
 		// controller is running, and it then rejects the request.
-		p.KeepsVote = p.Registered && resp.ErrorCode == kerr.InvalidRequest.Code
-		if isGone := p.Votes && resp.ErrorCode == kerr.VoterNotFound.Code; !isGone && !p.KeepsVote {
-			if err := ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", p.Broker); err != nil {
-				return err
-			}
+		p.KeepsVote = p.Registered && errors.Is(err, kerr.InvalidRequest)
+		if isGone := p.Votes && errors.Is(err, kerr.VoterNotFound); err != nil && !isGone && !p.KeepsVote {
+			return err
 		}
 	}
 	if p.Registered {
-		req := kmsg.NewPtrUnregisterBrokerRequest()
-		req.BrokerID = p.Broker
-		resp, err := ops.Request[*kmsg.UnregisterBrokerResponse](ctx, a.Admin, req)
-		if err != nil {
-			return session.WrapFailure(err, "cannot unregister broker %d", p.Broker)
-		}
-		if err := ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker); err != nil {
+		if err := ops.UnregisterBroker(ctx, a.AsClient(), p.Broker); err != nil {
 			return err
 		}
 	}

@@ -26,8 +26,8 @@ type command struct {
 	// destroys marks a command that can delete what its arguments name, and acts at once. It gets the flag --execute, which a
 	// protected profile requires.
 	destroys bool
-	// changesSettings marks one of those that also needs --execute to drop records; see [admin.confirmRetentionLoss].
-	changesSettings bool
+	// needsExecute says when a command that acts at once needs --execute, because its plan needs a confirmation.
+	needsExecute string
 	// otherOutput, if set, takes the values of -o that are no format.
 	otherOutput func(string) error
 	sub         []*command
@@ -45,12 +45,10 @@ func (c *command) build(s Streams, args []string) *cobra.Command {
 	if c.flags != nil {
 		c.flags(f)
 	}
-	if c.destroys {
-		usage := "needed with a protected profile; otherwise the command also acts without it"
-		if c.changesSettings {
-			usage = "needed if the change drops records, and with a protected profile"
-		}
-		f.Bool(&e.execute, "execute", 'x', usage)
+	if c.needsExecute != "" {
+		f.Bool(&e.execute, "execute", 'x', "needed "+c.needsExecute+textIf(c.destroys, ", and with a protected profile"))
+	} else if c.destroys {
+		f.Bool(&e.execute, "execute", 'x', "needed with a protected profile; otherwise the command also acts without it")
 	}
 	if c.controllers {
 		e.AddControllerFlag(f)

@@ -73,11 +73,8 @@ func configDescribeCommand() *command {
 				return err
 			}
 			keys = append(keys, rest...)
-			req := kmsg.NewPtrDescribeConfigsRequest()
+			req := ops.ConfigsRequest(kind, []string{name}, keys...)
 			req.IncludeSynonyms, req.IncludeDocumentation = true, docs
-			r := kmsg.NewDescribeConfigsRequestResource()
-			r.ResourceType, r.ResourceName, r.ConfigNames = kind, name, keys
-			req.Resources = append(req.Resources, r)
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				resources, err := a.DescribeConfigs(ctx, req)
 				if err != nil {
@@ -163,7 +160,7 @@ func configSetCommand() *command {
 func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *command {
 	var validateOnly bool
 	return &command{
-		name: name, destroys: true, changesSettings: true, controllers: true, args: "TYPE [NAME] KEY=VALUE...", minArgs: 2, maxArgs: -1,
+		name: name, destroys: true, needsExecute: dropsRecords, controllers: true, args: "TYPE [NAME] KEY=VALUE...", minArgs: 2, maxArgs: -1,
 		summary: summary, detail: configDetail + unitDetail,
 		complete: []string{configTypes, "topic"},
 		flags: func(f *cmdline.FlagSet) {
@@ -195,7 +192,7 @@ func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *
 func configDeleteCommand() *command {
 	var validateOnly bool
 	return &command{
-		name: "delete", destroys: true, changesSettings: true, controllers: true, args: "TYPE [NAME] KEY...", minArgs: 2,
+		name: "delete", destroys: true, needsExecute: dropsRecords, controllers: true, args: "TYPE [NAME] KEY...", minArgs: 2,
 		maxArgs: -1, summary: "Reset settings to their defaults", detail: configDetail,
 		complete: []string{configTypes, "topic"},
 		flags: func(f *cmdline.FlagSet) {
@@ -220,7 +217,7 @@ func configDeleteCommand() *command {
 
 func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes []ops.ConfigChange, validateOnly bool) error {
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
-		loss, err := a.confirmRetentionLoss(ctx, kind, []string{name}, changes)
+		plan, err := ops.PlanSettings(ctx, a.AsClient(), ops.EditsOf(kind, []string{name}, changes...), validateOnly)
 		if err != nil {
 			return err
 		}
@@ -231,7 +228,7 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 			}
 			e.printWarnings(warnings)
 		}
-		if _, err := a.AlterConfigs(ctx, kind, []string{name}, changes, validateOnly); err != nil {
+		if _, err := a.executeSettings(ctx, plan.Plan, plan.Loss); err != nil {
 			return err
 		}
 		verb := "changed "
@@ -247,7 +244,7 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 			ValidateOnly bool     `json:"validateOnly"`
 			ops.RetentionLoss
 		}
-		return e.reportDone(result{Changed: keys, ValidateOnly: validateOnly, RetentionLoss: loss},
+		return e.reportDone(result{Changed: keys, ValidateOnly: validateOnly, RetentionLoss: plan.Loss},
 			verb+strings.Join(keys, ", ")+" of "+ops.DescribeResource(kind, name))
 	})
 }

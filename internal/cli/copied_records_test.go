@@ -25,7 +25,7 @@ var copiedValue = strings.Repeat("Oslo", 100)
 func copyWithEachTool(t *testing.T, codec string) (_ *operator, topics []string) {
 	from, o := oneBroker(t), newOperator(t, []*brokertest.Broker{brokertest.Start(t, keepsDeleted(t), withConsole)})
 	o.run(0, "topic", "create", "merge", "produce", "replay", "-p", "1")
-	o.run(0, "topic", "delete", "merge")
+	o.run(0, "topic", "delete", "merge", "--execute")
 	o.run(0, "produce", "merge", "-z", codec, copiedValue)
 	o.run(0, "topic", "undelete", "merge", "--merge", t.TempDir(), "-x")
 

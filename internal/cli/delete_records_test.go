@@ -50,7 +50,11 @@ func TestRecordsAfterTheTimeAreNotDeleted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := e.deleteRecords(t.Context(), a, "t", before); err != nil {
+	plan, err := ops.PlanRecordDeletion(t.Context(), a.AsClient(), "t", before)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := e.deleteRecords(t.Context(), a, "t", plan); err != nil {
 		t.Fatal(err)
 	}
 	start, err := kadm.NewClient(producer).ListStartOffsets(context.Background(), "t")

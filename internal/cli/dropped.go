@@ -6,9 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // maxDroppedRows limits a list of dropped records as text. JSON has all.
@@ -36,40 +34,20 @@ func writeRetentionLoss(w io.Writer, loss ops.RetentionLoss) error {
 	return WriteDropped(w, "compaction can then remove records among", loss.Compacted)
 }
 
-// confirmRetentionLoss comes before a change of settings. It shows the records that the change drops, and fails if there
-// may be any and --execute is missing. If it succeeds with -o json, the caller has to show its result.
-func (a *admin) confirmRetentionLoss(ctx context.Context, kind kmsg.ConfigResourceType, names []string,
-	changes []ops.ConfigChange) (ops.RetentionLoss, error) {
-	var edits []ops.ConfigEdit
-	for _, name := range names {
-		edits = append(edits, ops.ConfigEdit{Kind: kind, Name: name, Changes: changes})
-	}
+// dropsRecords is the needsExecute of a command that changes settings.
+const dropsRecords = "if the change drops records"
+
+// executeSettings is executePlan for a plan that drops the records of loss, which it shows first. With -o json it shows them
+// only if it stops for a confirmation; otherwise they are part of the caller's result.
+func (a *admin) executeSettings(ctx context.Context, p *ops.Plan, loss ops.RetentionLoss) (ops.Results, error) {
 	e := a.env
-	looking, cancel := context.WithTimeout(ctx, e.Timeout*3/4) // the rest is for the change
-	defer cancel()
-	loss, unknown := a.FindRetentionLoss(looking, edits)
-	if unknown == nil && loss.IsEmpty() {
-		return loss, nil
+	if loss.IsEmpty() {
+		return a.executePlan(ctx, p)
 	}
-	if !e.execute && !e.validateOnly {
-		// --execute would not help with a change that the cluster rejects.
-		if _, err := a.AlterConfigs(ctx, kind, names, changes, true); err != nil {
-			return loss, err
-		}
-		if unknown != nil {
-			return loss, &session.Failure{What: "nothing was changed", Why: "the change may drop records: " + unknown.Error(),
-				Advice: "Add --execute to apply it without this check."}
-		}
+	if e.output != "json" || (!e.execute && !e.validateOnly) {
 		if err := e.show(loss, func(w io.Writer) error { return writeRetentionLoss(w, loss) }); err != nil {
-			return loss, err
+			return nil, err
 		}
-		return loss, &session.Failure{What: "nothing was changed", Why: "the change drops records", Advice: "Add --execute to apply."}
 	}
-	if unknown != nil {
-		fmt.Fprintln(e.Stderr, "barnabas: warning: the change may drop records:", session.EscapeControls(unknown.Error()))
-	}
-	if e.output == "json" {
-		return loss, nil
-	}
-	return loss, writeRetentionLoss(e.Stdout, loss)
+	return a.executePlan(ctx, p, ops.WarnDropsRecords)
 }

@@ -16,7 +16,8 @@ type env struct {
 	*session.Env
 	output string // table or json
 
-	execute, validateOnly bool // the flags of a command that destroys something; see [command]
+	execute, validateOnly bool  // the flags of a command that destroys something; see [command]
+	allowedError          error // is no failure of a plan, because of a flag such as --if-exists
 }
 
 func newEnv(s Streams) *env { return &env{Env: session.NewEnv(s)} }

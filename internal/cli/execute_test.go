@@ -49,7 +49,7 @@ func TestEachCommandRequiresExecuteOrHasAReason(t *testing.T) {
 	}
 	visitCommands(wholeTree(), func(cmd *cobra.Command) {
 		flag := cmd.Flag("execute")
-		requiresExecute := flag != nil && !strings.Contains(flag.Usage, "protected profile")
+		requiresExecute := flag != nil && !strings.Contains(flag.Usage, "protected profile") && !strings.HasPrefix(flag.Usage, "needed ")
 		if cmd.HasSubCommands() || requiresExecute {
 			return
 		}

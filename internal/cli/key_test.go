@@ -106,7 +106,7 @@ func TestEncryptedBackupBringsBackADeletedTopic(t *testing.T) {
 	o.expect("Unknown broker config name", o.run(1, "config", "set", "cluster", "barnabas.encrypton=true"))
 	o.expect("--key-file", o.run(1, "backup", dir, "cards"))
 	o.expect("a restore needs the key", o.run(0, "backup", dir, "cards", "--key-file", key))
-	o.run(0, "topic", "delete", "cards")
+	o.run(0, "topic", "delete", "cards", "--execute")
 	o.run(0, "key", "create", "--add", key)
 	o.run(0, "key", "rotate", "--execute")
 
@@ -137,7 +137,7 @@ func TestKeyCommandsNeedAlterOnTheCluster(t *testing.T) {
 	o := newOperator(t, []*brokertest.Broker{brokertest.Start(t, "barnabas.encryption.key.file="+newKeyFile(t), "barnabas.encryption=true",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")})
 	o.run(0, "topic", "create", "cards")
-	o.run(0, "acl", "create", "--allow-principal", "User:ANONYMOUS", "--operation", "AlterConfigs", "--cluster")
+	o.run(0, "acl", "create", "--allow-principal", "User:ANONYMOUS", "--operation", "AlterConfigs", "--cluster", "--execute")
 	for _, args := range [][]string{{"key", "status"}, {"key", "rotate", "--topic", "cards", "--execute"}} {
 		o.expect("CLUSTER_AUTHORIZATION_FAILED", o.run(1, args...))
 	}

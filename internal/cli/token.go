@@ -4,14 +4,11 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/adminapi"
-	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -242,26 +239,4 @@ func (a *admin) findTokenID(ctx context.Context, args []string, hmac []byte) (st
 			Advice: "With Alter on the cluster, you can expire it by its id."}
 	}
 	return list[i].ID, nil
-}
-
-// warnOfRemainingTokens names the tokens that outlive a user's password. The password has been changed or deleted by then, so
-// a failure is only a warning. The request has a timeout of its own, because typing the password may have taken long.
-func (e *env) warnOfRemainingTokens(user string) {
-	var warnings []string
-	err := e.withAdmin(func(ctx context.Context, a *admin) error {
-		tokens, err := a.TokensOfUser(ctx, user)
-		if errors.Is(err, adminapi.ErrNotSupported) {
-			warnings = append(warnings, "if the user has delegation tokens, they stay valid: `barnabas token list` shows them")
-			return nil
-		}
-		for _, t := range tokens {
-			warnings = append(warnings, fmt.Sprintf("delegation token %s of %s stays valid until %s: %s removes it",
-				t.ID, t.Owner, formatTimestamp(t.ExpiryMs), suggest.Command("barnabas token expire %s", t.ID)))
-		}
-		return err
-	})
-	if err != nil {
-		warnings = append(warnings, err.Error())
-	}
-	e.printWarnings(warnings)
 }

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -119,11 +117,15 @@ func topicCreateCommand() *command {
 			if assignment != nil && (o.partitions >= 0 || o.replicas >= 0) {
 				return cmdline.Usagef("--assignment cannot be combined with --partitions or --replicas")
 			}
+			var topics []*ops.NewTopic
+			for _, name := range names {
+				topics = append(topics, &ops.NewTopic{Name: name, Partitions: o.partitions, Replicas: int16(o.replicas), Assignment: assignment, Configs: configs})
+			}
+			if o.ifNotExists {
+				e.allowedError = kerr.TopicAlreadyExists
+			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				created, err := a.CreateTopics(ctx, names, o.partitions, o.replicas, assignment, configs, o.validateOnly)
-				if err != nil {
-					return session.WrapFailure(err, "cannot create %s", strings.Join(names, ", "))
-				}
+				outcomes, err := a.executePlan(ctx, ops.PlanTopicCreation(topics, o.validateOnly))
 				type result struct {
 					Name              string `json:"name"`
 					ID                string `json:"id,omitempty"`
@@ -131,33 +133,31 @@ func topicCreateCommand() *command {
 					Partitions        int32  `json:"partitions"`
 					ReplicationFactor int16  `json:"replicationFactor"`
 				}
-				results, lines, errs := []result{}, []string{}, []error{}
-				for _, t := range created {
-					if t.ErrorCode == kerr.TopicAlreadyExists.Code && o.ifNotExists {
-						results = append(results, result{Name: t.Topic, Partitions: -1, ReplicationFactor: -1})
-						lines = append(lines, "topic "+t.Topic+" exists already")
+				results, lines := []result{}, []string{}
+				for i, t := range topics {
+					if o.ifNotExists && errors.Is(outcomes[i].Err, kerr.TopicAlreadyExists) {
+						results = append(results, result{Name: t.Name, Partitions: -1, ReplicationFactor: -1})
+						lines = append(lines, "topic "+t.Name+" exists already")
+					}
+					if outcomes[i].Outcome != ops.Done {
 						continue
 					}
-					if err := ops.ResponseError(t.ErrorCode, t.ErrorMessage, "cannot create topic %s", t.Topic); err != nil {
-						errs = append(errs, err)
-						continue
-					}
-					results = append(results, result{Name: t.Topic, ID: ops.FormatTopicID(t.TopicID), Created: !o.validateOnly,
-						Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor})
+					results = append(results, result{Name: t.Name, ID: ops.FormatTopicID(t.ID), Created: !o.validateOnly,
+						Partitions: t.Partitions, ReplicationFactor: t.Replicas})
 					verb := "created topic "
 					if o.validateOnly {
 						verb = "could create topic "
 					}
-					line := verb + t.Topic
-					if t.NumPartitions > 0 {
-						line += fmt.Sprintf(" with %s, %s each", ops.FormatCount(int(t.NumPartitions), "partition"), ops.FormatCount(int(t.ReplicationFactor), "replica"))
+					line := verb + t.Name
+					if t.Partitions > 0 {
+						line += fmt.Sprintf(" with %s, %s each", ops.FormatCount(int(t.Partitions), "partition"), ops.FormatCount(int(t.Replicas), "replica"))
 					}
 					lines = append(lines, line)
 				}
-				if len(results) > 0 {
-					errs = append(errs, e.reportDone(results, lines...))
+				if len(results) == 0 {
+					return err
 				}
-				return errors.Join(errs...)
+				return errors.Join(err, e.reportDone(results, lines...))
 			})
 		},
 	}
@@ -171,9 +171,10 @@ func topicAlterCommand() *command {
 		validateOnly bool
 	}
 	return &command{
-		name: "alter", destroys: true, changesSettings: true, args: "TOPIC...", minArgs: 1, maxArgs: -1,
-		summary:  "Add partitions to topics and change their settings",
-		complete: []string{"topic"},
+		name: "alter", destroys: true, args: "TOPIC...", minArgs: 1, maxArgs: -1,
+		needsExecute: dropsRecords + " or adds partitions to a compacted topic with records",
+		summary:      "Add partitions to topics and change their settings",
+		complete:     []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Int32(&o.partitions, "partitions", 'p', "N", "new total number of partitions; must be higher than the current number")
 			f.String(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each new partition")
@@ -197,47 +198,54 @@ func topicAlterCommand() *command {
 			if o.partitions == 0 && len(changes) == 0 {
 				return cmdline.Usagef("nothing to change: it needs --partitions, --config or --delete-config")
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				loss, err := a.confirmRetentionLoss(ctx, kmsg.ConfigResourceTypeTopic, names, changes)
-				if err != nil {
-					return err
+			var growths []ops.Growth
+			var edits []ops.ConfigEdit
+			var lines []string // for each effect
+			if o.partitions != 0 {
+				for _, name := range names {
+					growths = append(growths, ops.Growth{Topic: name, Count: o.partitions, Assignment: assignment})
+					lines = append(lines, fmt.Sprintf("topic %s has %s", name, ops.FormatCount(int(o.partitions), "partition")))
 				}
-				var errs []error
-				var done []string
-				if o.partitions != 0 {
-					grown, err := a.AddPartitions(ctx, names, o.partitions, assignment, o.validateOnly)
-					if err != nil {
-						return err
-					}
-					for _, t := range grown {
-						if err := ops.ResponseError(t.ErrorCode, t.ErrorMessage, "cannot add partitions to topic %s", t.Topic); err != nil {
-							errs = append(errs, err)
-							continue
-						}
-						done = append(done, fmt.Sprintf("topic %s has %s", t.Topic, ops.FormatCount(int(o.partitions), "partition")))
-					}
+			}
+			if len(changes) > 0 {
+				edits = ops.EditsOf(kmsg.ConfigResourceTypeTopic, names, changes...)
+				for _, name := range names {
+					lines = append(lines, "changed settings of topic "+name)
 				}
-				if len(changes) > 0 {
-					altered, err := a.AlterConfigs(ctx, kmsg.ConfigResourceTypeTopic, names, changes, o.validateOnly)
-					errs = append(errs, err)
-					for _, name := range altered {
-						done = append(done, "changed settings of topic "+name)
-					}
-				}
-				if len(done) > 0 {
-					if o.validateOnly {
-						done = []string{"all changes are valid; nothing was changed"}
-					}
-					type result struct {
-						Done []string `json:"done"`
-						ops.RetentionLoss
-					}
-					errs = append(errs, e.reportDone(result{Done: done, RetentionLoss: loss}, done...))
-				}
-				return errors.Join(errs...)
-			})
+			}
+			return e.withAdmin(func(ctx context.Context, a *admin) error { return a.alterTopics(ctx, growths, edits, lines) })
 		},
 	}
+}
+
+// alterTopics adds partitions, and then changes settings. It prints the line of each effect that is done.
+func (a *admin) alterTopics(ctx context.Context, growths []ops.Growth, edits []ops.ConfigEdit, lines []string) error {
+	plan, err := ops.PlanPartitions(ctx, a.AsClient(), growths, a.env.validateOnly)
+	if err != nil {
+		return err
+	}
+	settings, err := ops.PlanSettings(ctx, a.AsClient(), edits, a.env.validateOnly)
+	if err != nil {
+		return err
+	}
+	plan.Append(settings.Plan)
+	results, err := a.executeSettings(ctx, plan, settings.Loss)
+	result := struct {
+		Done []string `json:"done"`
+		ops.RetentionLoss
+	}{RetentionLoss: settings.Loss}
+	for i, r := range results {
+		if r.Outcome == ops.Done {
+			result.Done = append(result.Done, lines[i])
+		}
+	}
+	if len(result.Done) == 0 || (a.env.validateOnly && err != nil) {
+		return err
+	}
+	if a.env.validateOnly {
+		result.Done = []string{"all changes are valid; nothing was changed"}
+	}
+	return errors.Join(err, a.env.reportDone(result, result.Done...))
 }
 
 // printSections writes several parts with an empty line between them.

@@ -10,17 +10,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
-	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func topicDeleteCommand() *command {
@@ -29,16 +26,16 @@ func topicDeleteCommand() *command {
 	return &command{
 		name: "delete", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Delete topics and all their records",
 		detail: `
-Each TOPIC is a name or a pattern such as 'test-*'. With a pattern, or if clients are using a topic, the command needs
---execute. A name that begins with an underscore needs a pattern that begins with one. Internal topics and _schemas must
-be named in full. 'barnabas topic undelete' brings a topic back for a while. --purge ends that: it takes only deleted
-topics, and needs --execute, and Describe and Alter on the cluster.`,
+Each TOPIC is a name or a pattern such as 'test-*'. The command needs --execute with a pattern, if clients are using a
+topic, or if a topic has records that cannot come back. A name that begins with an underscore needs a pattern that begins
+with one. Internal topics and _schemas must be named in full. 'barnabas topic undelete' brings a topic back for a while.
+--purge ends that: it takes only deleted topics, and needs --execute, and Describe and Alter on the cluster.`,
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&d.ifExists, "if-exists", 0, "no error if a topic does not exist, or a pattern matches none")
 			f.Bool(&regex, "regex", 'r', "each TOPIC is a regular expression for whole names")
 			f.Bool(&purge, "purge", 0, "delete the files, objects and keys of deleted topics at once")
-			f.Bool(&d.execute, "execute", 'x', "make the change; needed with a pattern, a topic in use, --purge or a protected profile")
+			f.Bool(&d.execute, "execute", 'x', "make the change; needed with a pattern, a topic in use, records that cannot come back, --purge or a protected profile")
 		},
 		run: func(e *env, args []string) error {
 			names, patterns, err := parseTopicPatterns(args, regex)
@@ -47,6 +44,10 @@ topics, and needs --execute, and Describe and Alter on the cluster.`,
 			}
 			if err != nil {
 				return err
+			}
+			e.execute = d.execute
+			if d.ifExists {
+				e.allowedError = kerr.UnknownTopicOrPartition
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				if purge {
@@ -115,27 +116,14 @@ func selectTopics(names []string, patterns []topicPattern, candidates []string) 
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(names, matched)))), unmatched
 }
 
-// disconnectWait is the time in which a broker notices that a client has ended.
-const disconnectWait = 300 * time.Millisecond
-
 // findUsers asks all brokers for the users of topics. It warns of brokers that do not respond.
 func findUsers(ctx context.Context, a *admin, names []string) (map[string]ops.TopicUsers, error) {
 	m, err := a.BrokerMetadata(ctx)
 	if err != nil {
 		return nil, session.WrapFailure(err, "cannot list the brokers")
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.env.Timeout/2)
-	defer cancel()
-	users, unreported := ops.FindUsers(ctx, a.AsClient(), m.Brokers.NodeIDs(), names)
-	if len(unreported) == 0 && len(topicsInUse(users)) > 0 {
-		_ = pace.Sleep(ctx, disconnectWait) // if the context ends, the next call fails, and the first result stays
-		if again, failed := ops.FindUsers(ctx, a.AsClient(), m.Brokers.NodeIDs(), names); len(failed) == 0 {
-			users = again
-		}
-	}
-	if err := unreported.Err(); err != nil && !errors.Is(err, adminapi.ErrNotSupported) {
-		printLine(a.env.Stderr, "warning: not all users of %s are known: %v", abbreviateNames(names), err)
-	}
+	users, warnings := ops.FindSettledUsers(ctx, a.AsClient(), m.Brokers.NodeIDs(), names)
+	a.env.printPlanWarnings(warnings)
 	return users, nil
 }
 
@@ -178,14 +166,14 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 	if len(names) == 0 {
 		return a.env.reportDone(map[string][]string{"deleted": {}}, "no topic matches")
 	}
-	users, err := findUsers(ctx, a, names)
+	plan, err := ops.PlanTopicDeletion(ctx, a.AsClient(), names)
 	if err != nil {
 		return err
 	}
-	inUse := topicsInUse(users)
-	if d.execute || len(patterns)+len(inUse) == 0 {
-		return d.delete(ctx, a, names, users)
+	if d.execute || (len(patterns) == 0 && !plan.NeedsConfirmation()) {
+		return d.delete(ctx, a, names, plan)
 	}
+	users, inUse := plan.Users, topicsInUse(plan.Users)
 	err = a.env.show(map[string]any{"deleted": []string{}, "wouldDelete": names, "inUse": inUse}, func(w io.Writer) error {
 		for _, name := range names {
 			printLine(w, "would delete topic %s", name)
@@ -197,45 +185,29 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 		return nil
 	})
 	if err == nil && len(patterns) == 0 {
-		return &session.Failure{What: "nothing was deleted", Why: "clients are using " + abbreviateNames(slices.Sorted(maps.Keys(inUse))),
-			Advice: "Stop them, or add --execute."}
+		return a.env.checkConfirmed(plan.Plan, "nothing was deleted")
 	}
+	a.env.printPlanWarnings(withoutKinds(plan.Warnings, ops.WarnTopicInUse))
 	fmt.Fprintln(a.env.Stderr, "nothing was changed: add --execute to apply")
 	return err
 }
 
 // delete deletes topics, and prints the result for each.
-func (d topicDeletion) delete(ctx context.Context, a *admin, names []string, users map[string]ops.TopicUsers) error {
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis = a.TimeoutMs
-	req.TopicNames = names
-	for _, name := range names {
-		t := kmsg.NewDeleteTopicsRequestTopic()
-		t.Topic = kmsg.StringPtr(name)
-		req.Topics = append(req.Topics, t)
-	}
-	resp, err := ops.Request[*kmsg.DeleteTopicsResponse](ctx, a.Admin, req)
-	if err != nil {
-		return session.WrapFailure(err, "cannot delete %s", abbreviateNames(names))
-	}
-	deleted, errs := []string{}, []error{}
+func (d topicDeletion) delete(ctx context.Context, a *admin, names []string, plan *ops.TopicDeletion) error {
+	results, err := a.executePlan(ctx, plan.Plan, ops.WarnTopicInUse)
+	deleted, users := []string{}, plan.Users
 	var lines []string
 	kept, listErr := a.DeletedTopics(ctx, names...)
 	byID := map[string]adminapi.DeletedTopic{}
 	for _, k := range kept {
 		byID[k.ID] = k
 	}
-	for _, t := range resp.Topics {
-		name := ""
-		if t.Topic != nil {
-			name = *t.Topic
-		}
-		if t.ErrorCode == kerr.UnknownTopicOrPartition.Code && d.ifExists {
+	for i, t := range plan.Topics {
+		name := t.Name
+		if d.ifExists && errors.Is(results[i].Err, kerr.UnknownTopicOrPartition) {
 			lines = append(lines, "there is no topic "+name)
-			continue
 		}
-		if err := ops.ResponseError(t.ErrorCode, t.ErrorMessage, "cannot delete topic %s", name); err != nil {
-			errs = append(errs, err)
+		if results[i].Outcome != ops.Done {
 			continue
 		}
 		deleted = append(deleted, name)
@@ -244,16 +216,16 @@ func (d topicDeletion) delete(ctx context.Context, a *admin, names []string, use
 		for _, user := range u.Names() {
 			lines = append(lines, "  it was in use by "+session.EscapeControls(user))
 		}
-		if listErr == nil {
-			lines = append(lines, "  "+describeKeeping(byID[ops.FormatTopicID(t.TopicID)]))
+		if listErr == nil && t.ID != [16]byte{} {
+			lines = append(lines, "  "+describeKeeping(byID[ops.FormatTopicID(t.ID)]))
 		} else if isKnown { // the list needs more permissions
 			lines = append(lines, "  it "+u.Prospect())
 		}
 	}
-	if len(lines) > 0 {
-		errs = append(errs, a.env.reportDone(map[string]any{"deleted": deleted, "kept": kept, "inUse": topicsInUse(users)}, lines...))
+	if len(lines) == 0 {
+		return err
 	}
-	return errors.Join(errs...)
+	return errors.Join(err, a.env.reportDone(map[string]any{"deleted": deleted, "kept": kept, "inUse": topicsInUse(users)}, lines...))
 }
 
 // describeKeeping says until when a deleted topic can come back. d is zero if it is not kept.

@@ -141,7 +141,7 @@ func (u *topicUndeletion) checkSaved(a *admin) (isProven bool, _ error) {
 	if deleted[i].SumOfEnds <= u.merge.SumOfEnds {
 		return deleted[i].Incomplete == 0, nil
 	}
-	_, err = a.UndeleteTopic(ctx, adminapi.TopicUndelete{ID: u.merge.TakenID, Name: u.Name, Replaces: u.merge.DeletedID})
+	_, err = ops.UndeleteTopic(ctx, a.AsClient(), adminapi.TopicUndelete{ID: u.merge.TakenID, Name: u.Name, Replaces: u.merge.DeletedID})
 	return false, errors.Join(err, &session.Failure{What: "cannot undelete topic " + u.Name, Why: "a client has written to it during the merge",
 		Advice: "No record is lost. Stop all clients of the topic, and run the command again."})
 }

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
@@ -15,8 +15,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func topicOffsetsCommand() *command {
@@ -147,20 +145,22 @@ func topicDeleteRecordsCommand() *command {
 				if err != nil {
 					return err
 				}
-				if err := a.checkRecordDeletion(ctx, names[0], before); err != nil {
+				plan, err := ops.PlanRecordDeletion(ctx, a.AsClient(), names[0], before)
+				if err != nil {
 					return err
 				}
 				if !o.execute {
-					return e.showRecordsBefore(ctx, a, before)
+					e.printPlanWarnings(withoutKinds(plan.Warnings, ops.WarnDropsRecords))
+					return e.showRecordsBefore(ctx, a, names[0], before)
 				}
-				return e.deleteRecords(ctx, a, names[0], before)
+				return e.deleteRecords(ctx, a, names[0], plan)
 			})
 		},
 	}
 }
 
 // findNewStarts returns the offsets before which records are deleted: offset unless that is negative, else those at a time or the ends.
-func findNewStarts(ctx context.Context, a *admin, topic string, only []int32, offset int64, at string) (kadm.Offsets, error) {
+func findNewStarts(ctx context.Context, a *admin, topic string, only []int32, offset int64, at string) (map[int32]int64, error) {
 	m, err := a.TopicMetadata(ctx, topic)
 	if err != nil {
 		return nil, err
@@ -176,10 +176,10 @@ func findNewStarts(ctx context.Context, a *admin, topic string, only []int32, of
 	if offset >= 0 && len(only) == 0 && len(partitions) > 1 {
 		return nil, cmdline.Usagef("topic %s has %d partitions: use --partitions to say which ones offset %d applies to", topic, len(partitions), offset)
 	}
-	before := kadm.Offsets{}
+	before := map[int32]int64{}
 	if offset >= 0 {
 		for _, p := range partitions {
-			before.AddOffset(topic, p, offset, -1)
+			before[p] = offset
 		}
 	} else {
 		if at == "" {
@@ -201,63 +201,18 @@ func findNewStarts(ctx context.Context, a *admin, topic string, only []int32, of
 			if err := cmp.Or(err1, err2); err != nil {
 				return nil, session.WrapFailure(err, "cannot list offsets of %s-%d", topic, p)
 			}
-			before.AddOffset(topic, p, min(offset, last), -1)
+			before[p] = min(offset, last)
 		}
 	}
 	return before, nil
 }
 
-// checkRecordDeletion rejects what a broker would reject, before any partition has lost records.
-func (a *admin) checkRecordDeletion(ctx context.Context, topic string, before kadm.Offsets) error {
-	reject := func(format string, args ...any) error {
-		return &session.Failure{What: "cannot delete records of topic " + topic, Why: fmt.Sprintf(format, args...)}
-	}
-	if metadata.IsInternal(topic) {
-		return reject("it is an internal topic")
-	}
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{"cleanup.policy"}}}
-	resources, err := a.DescribeConfigs(ctx, req)
-	var mirrors map[string]metadata.MirrorState
-	if err == nil {
-		mirrors, err = a.MirrorStates(ctx, []string{topic})
-	}
-	if err != nil { // a deletion needs no DescribeConfigs
-		fmt.Fprintln(a.env.Stderr, "barnabas: warning: the settings of the topic are not checked:", session.EscapeControls(err.Error()))
-	}
-	if mirrors[topic] != "" {
-		return reject("it is a read-only mirror")
-	}
-	for _, r := range resources {
-		for i := range r.Configs {
-			if policy := ops.FormatConfigValue(&r.Configs[i]); strings.Contains(policy, "compact") && !strings.Contains(policy, "delete") {
-				return reject("it has cleanup.policy=%s", policy)
-			}
-		}
-	}
-	ends, err := a.ListEndOffsets(ctx, topic)
-	if err != nil {
-		return session.WrapFailure(err, "cannot list offsets")
-	}
-	for _, next := range before.Sorted() {
-		end, err := recordio.ListedOffset(ends, topic, next.Partition)
-		if err != nil {
-			return session.WrapFailure(err, "cannot list offsets of %s-%d", topic, next.Partition)
-		}
-		if next.At > end {
-			return reject("offset %d is beyond the end of partition %d, which is %d", next.At, next.Partition, end)
-		}
-	}
-	return nil
-}
-
 // showRecordsBefore shows what deleteRecords would delete.
-func (e *env) showRecordsBefore(ctx context.Context, a *admin, before kadm.Offsets) error {
+func (e *env) showRecordsBefore(ctx context.Context, a *admin, topic string, before map[int32]int64) error {
 	kept := map[protocol.TopicPartition]metadata.OffsetRange{}
-	before.Each(func(o kadm.Offset) {
-		kept[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = metadata.OffsetRange{From: o.At, To: ops.NoEnd}
-	})
+	for p, offset := range before {
+		kept[protocol.TopicPartition{Topic: topic, Partition: p}] = metadata.OffsetRange{From: offset, To: ops.NoEnd}
+	}
 	dropped, err := ops.FindDropped(ctx, a.AsClient(), kept)
 	if err != nil {
 		return err
@@ -275,28 +230,22 @@ func (e *env) showRecordsBefore(ctx context.Context, a *admin, before kadm.Offse
 	return nil
 }
 
-func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, before kadm.Offsets) error {
-	resp, err := a.DeleteRecords(ctx, before)
-	if err != nil {
-		return session.WrapFailure(err, "cannot delete records of topic %s", topic)
-	}
+func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, plan *ops.RecordDeletion) error {
+	e.execute = true
+	_, err := a.executePlan(ctx, plan.Plan, ops.WarnDropsRecords)
 	type row struct {
 		Topic     string `json:"topic"`
 		Partition int32  `json:"partition"`
 		Start     int64  `json:"start"`
 	}
-	rows, errs := []row{}, []error{}
+	var rows []row
 	t := newTable("TOPIC", ">PARTITION", ">NEW START")
-	for _, r := range resp.Sorted() {
-		if r.Err != nil {
-			errs = append(errs, session.WrapFailure(r.Err, "cannot delete records of %s-%d", r.Topic, r.Partition))
-			continue
-		}
-		rows = append(rows, row{Topic: r.Topic, Partition: r.Partition, Start: r.LowWatermark})
-		t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.LowWatermark))
+	for _, p := range slices.Sorted(maps.Keys(plan.Starts)) {
+		rows = append(rows, row{Topic: topic, Partition: p, Start: plan.Starts[p]})
+		t.addRow(topic, formatNumber(p), formatNumber(plan.Starts[p]))
 	}
-	if len(rows) > 0 {
-		errs = append(errs, e.show(rows, t.writeTo))
+	if len(rows) == 0 {
+		return err
 	}
-	return errors.Join(errs...)
+	return errors.Join(err, e.show(rows, t.writeTo))
 }

@@ -124,7 +124,7 @@ func TestOperatorReplacesALostStore(t *testing.T) {
 	if out := o.run(0, "consume", "old", "--from-beginning", "--exit"); !strings.HasPrefix(out, "two") {
 		t.Errorf("a consumer gets %q", out)
 	}
-	o.run(0, "topic", "delete", "old")
+	o.run(0, "topic", "delete", "old", "--execute")
 	o.run(0, "remote", "leave", "-x")
 	o.expect("state: left", o.run(0, "remote", "status"))
 }

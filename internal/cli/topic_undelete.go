@@ -159,8 +159,9 @@ type topicUndeletion struct {
 
 	flags   *undeleteFlags
 	brokers []int32
-	users   []string      // of the live topic
-	merge   *backup.Merge // nil without --merge
+	users   []string        // of the live topic
+	merge   *backup.Merge   // nil without --merge
+	change  *ops.Undeletion // nil if the topic has come back already
 }
 
 func (o *undeleteFlags) planTopics(ctx context.Context, a *admin, names []string, patterns []topicPattern) (all []undeletion, _ error) {
@@ -242,9 +243,15 @@ func (u *topicUndeletion) plan(a *admin, live kadm.TopicDetail, users ops.TopicU
 			return err
 		}
 	}
-	if u.UndeletePlan, err = a.UndeleteTopic(ctx, u.request(true)); err != nil {
+	request := adminapi.TopicUndelete{ID: u.Deleted.ID, Name: u.Name, AcceptLoss: u.flags.acceptLoss}
+	if u.Taken != nil {
+		request.Replaces = u.Taken.ID
+	}
+	change, err := ops.PlanUndelete(ctx, a.AsClient(), request)
+	if err != nil {
 		return err
 	}
+	u.change, u.UndeletePlan = change, change.UndeletePlan
 	groups, unreported := ops.KeptPositions(ctx, a.AsClient(), u.brokers, u.Deleted.ID)
 	if err := unreported.Err(); err != nil {
 		printLine(a.env.Stderr, "warning: the plan may lack groups, whose positions come back too: %v", err)
@@ -254,21 +261,13 @@ func (u *topicUndeletion) plan(a *admin, live kadm.TopicDetail, users ops.TopicU
 	return nil
 }
 
-func (u *topicUndeletion) request(validateOnly bool) adminapi.TopicUndelete {
-	request := adminapi.TopicUndelete{ID: u.Deleted.ID, Name: u.Name, AcceptLoss: u.flags.acceptLoss, ValidateOnly: validateOnly}
-	if u.Taken != nil {
-		request.Replaces = u.Taken.ID
-	}
-	return request
-}
-
 func (u *topicUndeletion) hasWork() bool { return u.Deleted.ID != "" || u.merge.HasBegun() }
 
 func (u *topicUndeletion) obstacle() error {
 	what := "cannot undelete topic " + u.Name
 	switch {
-	case u.incompleteCount() > 0 && !u.flags.acceptLoss && u.flags.do:
-		return &session.Failure{What: what, Why: ops.FormatCount(u.incompleteCount(), "partition") + " may lack records",
+	case u.change != nil && u.change.Incomplete > 0 && !u.flags.acceptLoss && u.flags.do:
+		return &session.Failure{What: what, Why: ops.FormatCount(u.change.Incomplete, "partition") + " may lack records",
 			Advice: "Start the absent brokers, if there are any, or add --accept-loss."}
 	case u.Taken == nil && u.merge.HasBegun() && len(u.users) > 0:
 		return &session.Failure{What: "cannot finish the merge of topic " + u.Name, Why: "clients are using it", Advice: "Stop those that the plan names."}
@@ -299,13 +298,10 @@ func (u *topicUndeletion) undelete(a *admin) error {
 	if u.Deleted.ID != "" {
 		ctx, cancel := a.stepContext()
 		defer cancel()
-		plan, err := a.UndeleteTopic(ctx, u.request(false))
-		if err != nil {
+		if _, err := u.change.Execute(ctx, a.AsClient(), ops.Confirmed); err != nil { // obstacle has asked for --accept-loss
 			return err
 		}
-		u.UndeletePlan = plan
-		// Each broker catches up before it responds. So a consumer that starts after the command finds its position.
-		_, _ = ops.FindUsers(ctx, a.AsClient(), u.brokers, []string{u.Name})
+		u.UndeletePlan = u.change.UndeletePlan
 	}
 	if u.merge.HasBegun() {
 		if err := u.finishMerge(a); err != nil {
@@ -335,15 +331,6 @@ func describeReadAccess(ctx context.Context, a *admin, topic string) (lines []st
 		return []string{"super users; all others only with allow.everyone.if.no.acl.found, because no ACL covers the name"}
 	}
 	return append(lines, "super users")
-}
-
-func (u *topicUndeletion) incompleteCount() (n int) {
-	for _, p := range u.Partitions {
-		if !p.IsComplete {
-			n++
-		}
-	}
-	return n
 }
 
 func (u *topicUndeletion) writeTo(w io.Writer) error {
@@ -423,7 +410,7 @@ func (u *topicUndeletion) writePlan(w io.Writer) error {
 	if err := u.writeGroups(w); err != nil {
 		return err
 	}
-	if u.incompleteCount() > 0 {
+	if u.change.Incomplete > 0 {
 		fmt.Fprintln(w, "No running broker has all records of the marked partitions. With --accept-loss, new records get the offsets from END on.")
 	}
 	for _, line := range u.Lowered {

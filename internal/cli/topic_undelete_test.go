@@ -511,13 +511,13 @@ func TestObjectsOfADeletedTopicStayUntilItExpires(t *testing.T) {
 	o.run(0, "topic", "create", "old", "-p", "1")
 	o.run(0, "produce", "old", "one", "two")
 	awaitOffload(t, b, "old")
-	o.run(0, "topic", "delete", "old")
+	o.run(0, "topic", "delete", "old", "--execute")
 	awaitCollections(t, b)
 	o.expect("BROKERS 0 0 2 2 2 ", strings.Join(strings.Fields(o.run(0, "topic", "undelete", "old", "-x")), " "))
 	o.expectCommitted("old", "0=one 1=two")
 
 	o.run(0, "config", "set", "cluster", "barnabas.undelete.window.ms=1")
-	o.run(0, "topic", "delete", "old")
+	o.run(0, "topic", "delete", "old", "--execute")
 	testkit.Eventually(t, "the deletion of the objects", func() bool { return countObjects(store) == 0 })
 }
 
@@ -529,7 +529,7 @@ func TestPurgeReachesTheObjectsOfATopicThatIsNotKept(t *testing.T) {
 	o.run(0, "topic", "create", "old", "-p", "1")
 	o.run(0, "produce", "old", "one")
 	awaitOffload(t, b, "old")
-	o.expect("it cannot be undeleted", o.run(0, "topic", "delete", "old"))
+	o.expect("it cannot be undeleted", o.run(0, "topic", "delete", "old", "--execute"))
 	o.expect("a garbage collection", o.run(0, "topic", "delete", "--purge", "old"))
 	o.run(0, "topic", "delete", "--purge", "old", "-x")
 	testkit.Eventually(t, "the deletion of the objects", func() bool { return countObjects(store) == 0 })
@@ -542,12 +542,12 @@ func TestPurgeDeletesFilesAndObjectsAtOnce(t *testing.T) {
 	b := startTiered(t, keepsDeleted(t), "barnabas.remote.storage.url=file://"+store)
 	o := newOperator(t, []*brokertest.Broker{b})
 	for range 2 {
-		o.run(0, "topic", "delete", "old", "--if-exists")
+		o.run(0, "topic", "delete", "old", "--execute", "--if-exists")
 		o.run(0, "topic", "create", "old", "-p", "1")
 		o.run(0, "produce", "old", "one")
 		awaitOffload(t, b, "old")
 	}
-	o.run(0, "topic", "delete", "old")
+	o.run(0, "topic", "delete", "old", "--execute")
 	o.expect("if the bucket has versioning", o.run(0, "topic", "delete", "--purge", "old", "-x"))
 	if keptLogCount(b) > 0 || len(o.deletedTopics()) > 0 {
 		t.Error("the purge has left files or metadata")
@@ -631,7 +631,7 @@ func TestUndeleteNeedsAlterAndSparesProtectedTopics(t *testing.T) {
 	if plan := o.run(0, "topic", "undelete", "mine"); strings.Contains(plan, "hidden") {
 		t.Errorf("the plan names a hidden group:\n%s", plan)
 	}
-	o.run(0, "acl", "create", "--allow-principal", "User:ANONYMOUS", "--operation", "Describe", "--cluster")
+	o.run(0, "acl", "create", "--allow-principal", "User:ANONYMOUS", "--operation", "Describe", "--cluster", "--execute")
 	o.expect("lacks Alter", o.run(1, "topic", "undelete", "mine", "-x"))
 	o.expect("lacks Alter", o.run(1, "topic", "delete", "--purge", "mine", "-x"))
 }

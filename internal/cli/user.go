@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
@@ -29,7 +28,7 @@ func userListCommand() *command {
 		name: "list", args: "[USER]...", maxArgs: -1, summary: "List users and their mechanisms",
 		run: func(e *env, args []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				list, err := a.ScramUsers(ctx, args...)
+				list, err := ops.ScramUsers(ctx, a.AsClient(), args...)
 				if err != nil {
 					return err
 				}
@@ -71,22 +70,21 @@ func (s *scramFlags) addFlags(f *cmdline.FlagSet, otherwise string) {
 	s.password.addFlags(f)
 }
 
-const userIterations = 8192
+// change returns the change that the flags ask for.
+func (s *scramFlags) change(user string) (c ops.PasswordChange, err error) {
+	c = ops.PasswordChange{User: user, Iterations: int(s.iterations)}
+	if c.Iterations != 0 && (c.Iterations < ops.ScramMinIterations || c.Iterations > ops.ScramMaxIterations) {
+		return c, cmdline.Usagef("--iterations must be between %d and %d", ops.ScramMinIterations, ops.ScramMaxIterations)
+	}
+	c.Mechanisms, err = parseMechanisms(s.mechanisms)
+	return c, err
+}
 
-// upsertions returns one credential for each of the mechanisms, with the iteration count from the flags.
-func (s *scramFlags) upsertions(mechanisms []kadm.ScramMechanism, password string) ([]ops.ScramUpsertion, error) {
-	n := int(s.iterations)
-	if n == 0 {
-		n = userIterations
-	}
-	if n < ops.ScramMinIterations || n > ops.ScramMaxIterations {
-		return nil, cmdline.Usagef("--iterations must be between %d and %d", ops.ScramMinIterations, ops.ScramMaxIterations)
-	}
-	var set []ops.ScramUpsertion
+func mechanismNames(mechanisms []kadm.ScramMechanism) (names []string) {
 	for _, m := range mechanisms {
-		set = append(set, ops.ScramUpsertion{Mechanism: m, Iterations: n, Password: password})
+		names = append(names, m.String())
 	}
-	return set, nil
+	return names
 }
 
 func parseMechanisms(names []string) ([]kadm.ScramMechanism, error) {
@@ -122,25 +120,12 @@ func userCreateCommand() *command {
 			if len(s.mechanisms) == 0 {
 				s.mechanisms = []string{kadm.ScramSha512.String()}
 			}
-			mechanisms, err := parseMechanisms(s.mechanisms)
+			change, err := s.change(args[0])
 			if err != nil {
 				return err
 			}
-			if _, err := s.upsertions(mechanisms, ""); err != nil {
-				return err
-			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				have, err := a.ScramUsers(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				for _, c := range have {
-					if slices.Contains(mechanisms, ops.ParseScramMechanism(c.Mechanism)) {
-						return &session.Failure{What: fmt.Sprintf("user %s has a password for %s already", c.User, c.Mechanism), Advice: "`barnabas user password` changes it."}
-					}
-				}
-				return e.setPassword(args[0], mechanisms, &s, true, acls)
-			})
+			change.IsNew, change.ACLs = true, acls
+			return e.setPassword(change, &s.password)
 		},
 	}
 }
@@ -150,6 +135,7 @@ func userPasswordCommand() *command {
 	var keepOld time.Duration
 	return &command{
 		name: "password", args: "USER", minArgs: 1, maxArgs: 1, summary: "Change a user's password",
+		needsExecute: "for the password of the nodes, unless --keep-old is given",
 		detail: passwordDetail + "\nNew connections need the new password. Existing ones stay open, unless the brokers have\n" +
 			"security.profile=strict or barnabas.sasl.close.on.password.change=true." + keepOldDetail,
 		flags: func(f *cmdline.FlagSet) {
@@ -162,33 +148,12 @@ func userPasswordCommand() *command {
 					return err
 				}
 			}
-			mechanisms, err := parseMechanisms(s.mechanisms)
+			change, err := s.change(args[0])
 			if err != nil {
 				return err
 			}
-			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
-				have, err := a.ScramUsers(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				if len(have) == 0 {
-					return &session.Failure{What: "there is no user " + args[0], Advice: "`barnabas user create` creates one."}
-				}
-				if len(mechanisms) == 0 {
-					for _, c := range have {
-						mechanisms = append(mechanisms, ops.ParseScramMechanism(c.Mechanism))
-					}
-				}
-				if keepOld > 0 {
-					err = e.changePasswordKeepingOld(args[0], mechanisms, &s.password, keepOld)
-				} else {
-					err = e.setPassword(args[0], mechanisms, &s, false, nil)
-				}
-				if err == nil {
-					e.warnOfRemainingTokens(args[0])
-				}
-				return err
-			})
+			change.KeepOld = keepOld
+			return e.setPassword(change, &s.password)
 		},
 	}
 }
@@ -242,32 +207,44 @@ option with Apache Kafka, which would treat the hash itself as the password.`,
 	}
 }
 
-// setPassword reads a password and sets it. The user may take a long time to type it, so the request timeout starts
-// afterwards.
-func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scramFlags, isNew bool, acls []acl.Binding) error {
-	password, made, err := s.password.read(e, user)
+// setPassword plans a change, reads the password, and sets it. The user may take a long time to type it, so the execution
+// gets a timeout of its own.
+func (e *env) setPassword(change ops.PasswordChange, source *passwordSource) error {
+	var plan *ops.PasswordPlan
+	err := e.withAdmin(func(ctx context.Context, a *admin) (err error) {
+		if plan, err = ops.PlanPassword(ctx, a.AsClient(), change); err != nil {
+			return err
+		}
+		return e.checkConfirmed(plan.Plan, "nothing was changed")
+	})
 	if err != nil {
 		return err
 	}
-	set, err := s.upsertions(mechanisms, password)
+	password, made, err := source.read(e, change.User)
 	if err != nil {
+		return err
+	}
+	if err := plan.SetPassword(password); err != nil {
 		return err
 	}
 	e.WarnOfEavesdroppers()
-	if err := e.allowNewUser(user, password, acls); err != nil {
-		return err
-	}
-	err = e.withAdmin(func(ctx context.Context, a *admin) error { return a.SetScram(ctx, user, set, nil) })
-	if err != nil {
-		if len(acls) > 0 {
-			fmt.Fprintln(e.Stderr, "barnabas: warning: the ACLs have been created; repeat the command, or delete them")
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
+		if _, err := a.executePlan(ctx, plan.Plan); err != nil {
+			return err
 		}
-		return err
-	}
-	var names []string
-	for _, m := range mechanisms {
-		names = append(names, m.String())
-	}
+		if !change.IsNew || len(change.ACLs) > 0 {
+			defer e.warnOfUnappliedRevocation(a.Admin)
+		}
+		if change.KeepOld > 0 {
+			return e.reportOldPassword(change.User, plan.OldExpires, "user "+change.User+" has the new password")
+		}
+		return e.reportPassword(ctx, a, plan.PasswordChange, textIf(made, password))
+	})
+}
+
+// reportPassword reports a completed change. generated is the password if the command has made it up.
+func (e *env) reportPassword(ctx context.Context, a *admin, change ops.PasswordChange, generated string) error {
+	user, isNew, acls, names := change.User, change.IsNew, change.ACLs, mechanismNames(change.Mechanisms)
 	result := struct {
 		User       string   `json:"user"`
 		Mechanisms []string `json:"mechanisms"`
@@ -281,9 +258,9 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 		did = "created user"
 	}
 	lines := []string{fmt.Sprintf("%s %s for %s", did, user, strings.Join(names, ", "))}
-	if made {
-		result.Password = password
-		lines = append(lines, "password: "+password)
+	if generated != "" {
+		result.Password = generated
+		lines = append(lines, "password: "+generated)
 	}
 	for i := range acls {
 		result.ACLs = append(result.ACLs, newACLRow(&acls[i]))
@@ -291,7 +268,7 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 	}
 	if isNew {
 		login := ops.Login{User: user, Password: result.Password, Mechanism: names[len(names)-1]}
-		login.Address, login.Protocol = e.findSASLListener()
+		login.Address, login.Protocol = e.findSASLListener(ctx, a)
 		result.Settings = login.Settings()
 		for _, s := range result.Settings {
 			lines = append(lines, "", "# "+s.Client, s.Text)
@@ -304,39 +281,19 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 	return e.reportDone(result, lines...)
 }
 
-// allowNewUser creates the ACLs before their user, so that a command that has failed can be repeated.
-func (e *env) allowNewUser(user, password string, acls []acl.Binding) error {
-	if len(acls) == 0 {
-		return nil
-	}
-	return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
-		minLength, err := a.PasswordMinLength(ctx)
-		if err != nil {
-			return err
-		}
-		if err := auth.CheckPasswordLength(user, password, minLength); err != nil {
-			return err
-		}
-		return a.CreateACLs(ctx, acls)
-	})
-}
-
 // findSASLListener prefers the listener at which this command has logged in, because it is known to be reachable.
-func (e *env) findSASLListener() (address, security string) {
+func (e *env) findSASLListener(ctx context.Context, a *admin) (address, security string) {
 	if e.Config.Protocol.SASL() && e.AsNode == "" {
 		return strings.Join(e.Addresses(), ","), e.Config.Protocol.String()
 	}
-	_ = e.withAdmin(func(ctx context.Context, a *admin) error { // the settings then have a placeholder
-		address, security = ops.FindSASLListener(ctx, a.AsClient())
-		return nil
-	})
-	return address, security
+	return ops.FindSASLListener(ctx, a.AsClient())
 }
 
 func userDeleteCommand() *command {
 	var names []string
 	return &command{
 		name: "delete", destroys: true, args: "USER", minArgs: 1, maxArgs: 1, summary: "Delete a user's passwords",
+		needsExecute: "for the user of the nodes or the last administrator",
 		detail: "\nThe connections that have logged in with these passwords end within seconds. With its last password," +
 			"\nthe user loses the delegation tokens that it owns or has created." +
 			"\nIts ACLs and quotas stay: `barnabas acl delete --principal User:NAME` deletes the ACLs.",
@@ -350,24 +307,14 @@ func userDeleteCommand() *command {
 				return err
 			}
 			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
-				have, err := a.ScramUsers(ctx, args[0])
+				plan, removed, err := ops.PlanUserDeletion(ctx, a.AsClient(), args[0], mechanisms)
 				if err != nil {
 					return err
 				}
-				var remove []kadm.ScramMechanism
-				var gone []string
-				for _, c := range have {
-					if m := ops.ParseScramMechanism(c.Mechanism); len(mechanisms) == 0 || slices.Contains(mechanisms, m) {
-						remove, gone = append(remove, m), append(gone, c.Mechanism)
-					}
-				}
-				if len(remove) == 0 {
-					return &session.Failure{What: "user " + args[0] + " has no such password"}
-				}
-				if err := a.SetScram(ctx, args[0], nil, remove); err != nil {
+				if _, err := a.executePlan(ctx, plan); err != nil {
 					return err
 				}
-				e.warnOfRemainingTokens(args[0])
+				gone := mechanismNames(removed)
 				return e.reportDone(map[string]any{"user": args[0], "mechanisms": gone},
 					fmt.Sprintf("deleted the password of user %s for %s", args[0], strings.Join(gone, ", ")))
 			})

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -37,22 +35,6 @@ func (s *scramFlags) checkKeepOld() error {
 			"write the new password to a file, and use --password-file")
 	}
 	return nil
-}
-
-// changePasswordKeepingOld is like setPassword, for --keep-old.
-func (e *env) changePasswordKeepingOld(user string, mechanisms []kadm.ScramMechanism, source *passwordSource, keep time.Duration) error {
-	password, _, err := source.read(e, user)
-	if err != nil {
-		return err
-	}
-	e.WarnOfEavesdroppers()
-	return e.withAdmin(func(ctx context.Context, a *admin) error {
-		expires, err := a.ChangePasswordKeepingOld(ctx, user, mechanisms, password, keep)
-		if err != nil {
-			return err
-		}
-		return e.reportOldPassword(user, expires, "user "+user+" has the new password")
-	})
 }
 
 func userExpireOldPasswordCommand() *command {

@@ -126,13 +126,13 @@ proposes Group:contractors "Group:$GROUP"
 proposes Group:cn=contractors,ou=moved,dc=example,dc=com "Group:$GROUP"
 proposes Group:Outsiders Group:outsiders
 proposes Account:Bob@EXAMPLE.COM Account:bob@EXAMPLE.COM
-proposes Account:bob@example.com Account:bob@EXAMPLE.COM
+prints Account:bob@EXAMPLE.COM at east acl create --deny-principal Account:bob@example.com --operation All --topic unused
 prints 'may not Read' page '/security/explain?principal=Account:bob@EXAMPLE.COM&name=salaries'
 prints 'topic news' page '/security/principal?name=Account:bob@EXAMPLE.COM'
 SSL_CERT_FILE=certs/ca.pem at east export exported
-at east apply -f exported/acls.yaml --check
+prints 'No changes' at east apply -f exported/acls.yaml --check
 at east acl create --allow-principal Account:gone@EXAMPLE.COM --operation Alter --cluster
-fails at east apply -f exported/acls.yaml --check
+prints 'the cluster differs' at east apply -f exported/acls.yaml --check
 `
 
 // untiedMirror expects that west closes the topic once its certificates get no groups, and still reports that without east.

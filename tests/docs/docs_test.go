@@ -106,7 +106,7 @@ func TestClusterPagesRunAsWritten(t *testing.T) {
 		t.Fatalf("docs/guides/cluster.md begins with %q", start)
 	}
 	w.Script = start + "\nbarnabas topic create orders --partitions 2 --replicas 2\nbarnabas produce orders one two three\n" + change
-	w = walk.Join(w, insert(t, parse(t, "operations.md", ""), walk.Before("barnabas restore", "barnabas topic delete orders\n")))
+	w = walk.Join(w, insert(t, parse(t, "operations.md", ""), walk.Before("barnabas restore", "barnabas topic delete orders --execute\n")))
 	runOnMachines(t, w)
 }
 

@@ -63,7 +63,7 @@ barnabas consume single --from-beginning --exit | sed 's/^/read /'`, "is damaged
 // Both replicas have the same bit changed. A consumer meets it on the leader, whose repair then finds it on the follower.
 func TestDamagePageRunsAsWritten(t *testing.T) {
 	runOnThreeMachines(t,
-		walk.Step(`barnabas topic delete orders
+		walk.Step(`barnabas topic delete orders --execute
 barnabas topic create orders --assignment 1:2 -c compression.type=uncompressed
 for value in one damaged three; do barnabas produce orders $value; done
 for host in kafka-1 kafka-2; do ssh $host systemctl stop barnabas; done

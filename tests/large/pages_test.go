@@ -147,6 +147,7 @@ func (c *fixture) securityVisits() []visit {
 		get("/security/delete-acl?host=*&operation=Read&permission=Allow&type=Group&pattern=LITERAL&principal=User:"+user+
 			"&name="+c.groups.name(0), has("barnabas acl delete")),
 		get("/security/connect?name="+user, has("sasl.username")),
+		get("/undelete-topic?name=gone&id=AAAAAAAAAAAAAAAAAAAAAQ", has("barnabas topic undelete")),
 		get("/security/new-user", has("barnabas user create")),
 		get("/security/password?name="+user, has("barnabas user password")),
 		get("/security/delete-user?name="+user, has("barnabas user delete")),

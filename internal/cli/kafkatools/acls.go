@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/aclflags"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // runKafkaACLs is kafka-acls.
@@ -82,7 +83,7 @@ func (e *env) kafkaAddACLs(o *aclflags.Options) error {
 // kafkaAddMissingACLs creates those ACLs of one resource that do not exist yet.
 func (e *env) kafkaAddMissingACLs(ctx context.Context, a *admin, g *aclflags.Group) error {
 	resource := aclflags.Group{Pattern: g.Pattern}
-	existing, err := a.SelectACLs(ctx, resource.Filters())
+	existing, err := ops.SelectACLs(ctx, a.AsClient(), resource.Filters())
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (e *env) kafkaAddMissingACLs(ctx context.Context, a *admin, g *aclflags.Gro
 		return nil
 	}
 	fmt.Fprintf(e.Stdout, "Adding ACLs for resource `%s`: \n %s\n\n", g.Pattern, formatACLEntries(missing))
-	return a.CreateACLs(ctx, missing)
+	return ops.JoinErrors(ops.CreateACLs(ctx, a.AsClient(), missing))
 }
 
 func (e *env) kafkaRemoveACLs(o *aclflags.Options) error {
@@ -119,8 +120,8 @@ func (e *env) kafkaRemoveACLs(o *aclflags.Options) error {
 			}
 		}
 		err := e.withAdmin(func(ctx context.Context, a *admin) error {
-			_, err := a.DeleteACLs(ctx, g.Filters())
-			return err
+			_, errs := ops.DeleteACLs(ctx, a.AsClient(), g.Filters())
+			return ops.JoinErrors(errs)
 		})
 		if err != nil {
 			return err
@@ -140,7 +141,7 @@ func (e *env) kafkaListACLs(o *aclflags.Options) error {
 	principals := o.Principals
 	o.Principals, o.PatternTypeName = nil, "" // without a resource, Kafka's tool lists all pattern types
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
-		list, err := a.SelectACLs(ctx, o.SelectedFilters(p))
+		list, err := ops.SelectACLs(ctx, a.AsClient(), o.SelectedFilters(p))
 		if err != nil {
 			return err
 		}

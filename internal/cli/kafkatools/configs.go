@@ -191,7 +191,7 @@ func (e *env) kafkaAlterConfigs(ctx context.Context, a *admin, k kafkaEntity, na
 	if len(changes) == 0 {
 		return &cmdline.UsageError{Message: "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter"}
 	}
-	if _, err := a.AlterConfigs(ctx, k.kind, []string{name}, changes, false); err != nil {
+	if err := a.SetConfigs(ctx, k.kind, []string{name}, changes...); err != nil {
 		return err
 	}
 	if name == "" {
@@ -253,11 +253,8 @@ func listEntities(ctx context.Context, a *admin, k kafkaEntity) (names []string,
 }
 
 func (e *env) kafkaDescribeEntity(ctx context.Context, a *admin, k kafkaEntity, name string, all bool) error {
-	req := kmsg.NewPtrDescribeConfigsRequest()
+	req := ops.ConfigsRequest(k.kind, []string{name})
 	req.IncludeSynonyms = true
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName = k.kind, name
-	req.Resources = append(req.Resources, r)
 	resources, err := a.DescribeConfigs(ctx, req)
 	if err != nil {
 		return err

@@ -36,9 +36,6 @@ func TestOldCommandLinesNameTheirReplacement(t *testing.T) {
 		{"kafka-acls.sh --authorizer-properties zookeeper.connect=zk:2181", "use --bootstrap-server"},
 		{"kafka-run-class.sh kafka.tools.GetOffsetShell", "Use: barnabas kafka-get-offsets.sh"},
 		{"kafka-run-class.sh kafka.tools.ConsumerOffsetChecker", "Use: barnabas group describe"},
-		// The missing file ends these two before they connect.
-		{"acl create --deny-principal User:a --deny-host web-1 --topic t -C missing", `"web-1" never matches`},
-		{"acl create --allow-principal User:a --allow-host web-1 --topic t -C missing", `"web-1" never matches`},
 	} {
 		var out strings.Builder
 		streams := session.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}

@@ -127,37 +127,31 @@ func (e *env) kafkaAlterScram(ctx context.Context, a *admin, user string, add []
 		remove = append(remove, ops.ParseScramMechanism(key))
 	}
 	e.WarnOfEavesdroppers()
-	return a.SetScram(ctx, user, set, remove)
+	return ops.SetScram(ctx, a.AsClient(), user, set, remove)
 }
 
 func (a *admin) kafkaAlterQuotas(ctx context.Context, t quotaTarget, add [][2]string, del []string) error {
 	if err := a.checkQuotasExist(ctx, t, del); err != nil {
 		return err
 	}
-	entry := kmsg.NewAlterClientQuotasRequestEntry()
+	edit := ops.QuotaEdit{Entity: ops.QuotaEntity{}}
 	for i, kind := range t.types {
-		part := kmsg.NewAlterClientQuotasRequestEntryEntity()
-		part.Type = quotaEntities[kind].wire
+		edit.Entity[quotaEntities[kind].wire] = nil
 		if t.names[i] != "" {
-			part.Name = &t.names[i]
+			edit.Entity[quotaEntities[kind].wire] = &t.names[i]
 		}
-		entry.Entity = append(entry.Entity, part)
 	}
 	for _, kv := range add {
-		op := kmsg.NewAlterClientQuotasRequestEntryOp()
 		value, err := strconv.ParseFloat(strings.TrimSpace(kv[1]), 64)
 		if err != nil {
 			return &cmdline.UsageError{Message: fmt.Sprintf("Cannot parse quota configuration value for %s: %s", kv[0], kv[1])}
 		}
-		op.Key, op.Value = kv[0], value
-		entry.Ops = append(entry.Ops, op)
+		edit.Changes = append(edit.Changes, ops.QuotaChange{Key: kv[0], Value: value})
 	}
 	for _, key := range del {
-		op := kmsg.NewAlterClientQuotasRequestEntryOp()
-		op.Key, op.Remove = key, true
-		entry.Ops = append(entry.Ops, op)
+		edit.Changes = append(edit.Changes, ops.QuotaChange{Key: key, Remove: true})
 	}
-	return a.AlterQuotas(ctx, entry)
+	return ops.AlterQuotas(ctx, a.AsClient(), []ops.QuotaEdit{edit}, false)[0]
 }
 
 // checkQuotasExist returns an error if the entity lacks one of the quotas.
@@ -194,7 +188,7 @@ func (a *admin) quotasOf(ctx context.Context, t quotaTarget) ([]kmsg.DescribeCli
 		}
 		components = append(components, c)
 	}
-	return a.Quotas(ctx, components, true)
+	return ops.DescribeQuotas(ctx, a.AsClient(), components, true)
 }
 
 func (e *env) kafkaDescribeQuotas(ctx context.Context, a *admin, t quotaTarget) error {
@@ -208,7 +202,7 @@ func (e *env) kafkaDescribeQuotas(ctx context.Context, a *admin, t quotaTarget) 
 	if slices.Contains(t.types, "clients") || slices.Contains(t.types, "ips") || slices.Contains(t.names, "") {
 		return nil
 	}
-	list, err := a.ScramUsers(ctx, t.names...)
+	list, err := ops.ScramUsers(ctx, a.AsClient(), t.names...)
 	if err != nil {
 		return err
 	}

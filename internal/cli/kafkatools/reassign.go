@@ -15,7 +15,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -371,8 +370,8 @@ func withOngoingReassignments(s *ops.State, moves []ops.Move) []ops.Move {
 
 // setThrottles sets the replication throttles on the brokers and topics that the moves involve.
 func (a *admin) setThrottles(ctx context.Context, moves []ops.Move, targets []logDirTarget, o *reassignOptions) error {
-	set := func(key, value string) kadm.AlterConfig {
-		return kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
+	set := func(key, value string) ops.ConfigChange {
+		return ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: key, Value: &value}
 	}
 	var brokers []int32
 	leaders, followers := map[string][]string{}, map[string][]string{}
@@ -392,13 +391,13 @@ func (a *admin) setThrottles(ctx context.Context, moves []ops.Move, targets []lo
 	}
 	if o.throttle >= 0 {
 		for _, topic := range slices.Sorted(maps.Keys(leaders)) {
-			configs := []kadm.AlterConfig{set(leaderReplicas, strings.Join(leaders[topic], ",")), set(followerReplicas, strings.Join(followers[topic], ","))}
-			if err := firstAlterError(a.AlterTopicConfigs(ctx, configs, topic)); err != nil {
+			configs := []ops.ConfigChange{set(leaderReplicas, strings.Join(leaders[topic], ",")), set(followerReplicas, strings.Join(followers[topic], ","))}
+			if err := a.SetConfigs(ctx, kmsg.ConfigResourceTypeTopic, []string{topic}, configs...); err != nil {
 				return err
 			}
 		}
 		rate := fmt.Sprint(o.throttle)
-		if err := firstAlterError(a.AlterBrokerConfigs(ctx, []kadm.AlterConfig{set(leaderRate, rate), set(followerRate, rate)}, brokers...)); err != nil {
+		if err := a.setBrokerConfigs(ctx, brokers, set(leaderRate, rate), set(followerRate, rate)); err != nil {
 			return err
 		}
 		fmt.Fprintf(a.env.Stdout, "The inter-broker throttle limit was set to %d B/s\n", o.throttle)
@@ -408,7 +407,7 @@ func (a *admin) setThrottles(ctx context.Context, moves []ops.Move, targets []lo
 			if !slices.ContainsFunc(targets, func(t logDirTarget) bool { return t.broker == id }) {
 				continue
 			}
-			if err := firstAlterError(a.AlterBrokerConfigs(ctx, []kadm.AlterConfig{set(logDirRate, fmt.Sprint(o.dirThrottle))}, id)); err != nil {
+			if err := a.setBrokerConfigs(ctx, []int32{id}, set(logDirRate, fmt.Sprint(o.dirThrottle))); err != nil {
 				return err
 			}
 		}
@@ -417,17 +416,8 @@ func (a *admin) setThrottles(ctx context.Context, moves []ops.Move, targets []lo
 	return nil
 }
 
-// firstAlterError returns the first error of a call that altered settings.
-func firstAlterError(all kadm.AlterConfigsResponses, err error) error {
-	if err != nil {
-		return session.WrapFailure(err, "cannot set throttles")
-	}
-	for _, r := range all {
-		if r.Err != nil {
-			return session.WrapFailure(r.Err, "cannot set the throttle of %s", r.Name)
-		}
-	}
-	return nil
+func (a *admin) setBrokerConfigs(ctx context.Context, brokers []int32, changes ...ops.ConfigChange) error {
+	return a.SetConfigs(ctx, kmsg.ConfigResourceTypeBroker, cmdline.SplitList(joinWithCommas(brokers)), changes...)
 }
 
 // clearThrottles removes what --throttle has set.
@@ -444,18 +434,18 @@ func (a *admin) clearThrottles(ctx context.Context, s *ops.State, plan []ops.Mov
 			topics = append(topics, m.Topic)
 		}
 	}
-	remove := func(keys ...string) (configs []kadm.AlterConfig) {
+	remove := func(keys ...string) (configs []ops.ConfigChange) {
 		for _, key := range keys {
-			configs = append(configs, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
+			configs = append(configs, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpDelete, Key: key})
 		}
 		return configs
 	}
 	fmt.Fprintln(a.env.Stdout, "Clearing broker-level throttles on", ops.Plural(len(brokers), "broker"), joinWithCommas(brokers))
-	if err := firstAlterError(a.AlterBrokerConfigs(ctx, remove(leaderRate, followerRate, logDirRate), brokers...)); err != nil || len(topics) == 0 {
+	if err := a.setBrokerConfigs(ctx, brokers, remove(leaderRate, followerRate, logDirRate)...); err != nil || len(topics) == 0 {
 		return err
 	}
 	fmt.Fprintf(a.env.Stdout, "Clearing topic-level throttles on %s %s\n", ops.Plural(len(topics), "topic"), strings.Join(topics, ","))
-	return firstAlterError(a.AlterTopicConfigs(ctx, remove(leaderReplicas, followerReplicas), topics...))
+	return a.SetConfigs(ctx, kmsg.ConfigResourceTypeTopic, topics, remove(leaderReplicas, followerReplicas)...)
 }
 
 // logDirTarget is a replica that a plan puts into a certain log directory.
@@ -483,14 +473,14 @@ func (a *admin) moveToLogDirs(ctx context.Context, targets []logDirTarget, timeo
 		for deadline := time.Now().Add(timeout); ; {
 			set := kadm.TopicsSet{}
 			set.Add(t.topic, t.partition)
-			resp, err := a.AlterBrokerReplicaLogDirs(ctx, t.broker, kadm.AlterReplicaLogDirsReq{t.dir: set})
-			if err == nil {
-				err = resp[t.topic][t.partition].Err
-			}
+			err := a.MoveLogs(ctx, t.broker, t.dir, set)
 			if err == nil {
 				break
 			}
 			if !errors.Is(err, kerr.ReplicaNotAvailable) || time.Now().After(deadline) {
+				if failure, isOfRequest := errors.AsType[*ops.Error](err); isOfRequest {
+					err = failure.Err
+				}
 				return reassignError("Error: Failed to alter dir for %s-%d-%d: %v", t.topic, t.partition, t.broker, err)
 			}
 			select {

@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,13 +88,15 @@ func runKafkaTopics(e *env, args []string) error {
 		case o.alter:
 			return e.kafkaAlterTopics(ctx, a, topics, &o)
 		}
-		resp, err := a.DeleteTopics(ctx, names...)
-		if err != nil {
-			return err
+		var doomed []ops.TopicRef
+		for _, name := range names {
+			doomed = append(doomed, ops.TopicRef{Name: name})
 		}
-		for _, r := range resp.Sorted() {
-			if r.Err != nil && !(o.ifExists && errors.Is(r.Err, kerr.UnknownTopicOrPartition)) {
-				return topicsError("%s", r.Err)
+		for _, err := range ops.DeleteTopics(ctx, a.AsClient(), doomed) {
+			if code, isRejected := errors.AsType[*kerr.Error](err); isRejected && !(o.ifExists && errors.Is(code, kerr.UnknownTopicOrPartition)) {
+				return topicsError("%s", code)
+			} else if !isRejected && err != nil {
+				return err
 			}
 		}
 		return nil
@@ -168,20 +171,23 @@ func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *topicsOptions) 
 			"To avoid issues it is best to use either, but not both.")
 	}
 	a.awaitBrokers(ctx, int(o.replicas))
-	created, err := a.CreateTopics(ctx, []string{o.topic}, o.partitions, o.replicas, assignment, configs, false)
-	if err != nil {
-		return session.WrapFailure(err, "cannot create topic %s", o.topic)
-	}
-	for _, r := range created {
-		switch {
-		case r.ErrorCode == kerr.TopicAlreadyExists.Code && o.ifNotExists:
-		case r.ErrorCode != 0:
-			return topicsError("%s", brokerErrorMessage(r.ErrorCode, r.ErrorMessage))
-		default:
-			fmt.Fprintf(e.Stdout, "Created topic %s.\n", r.Topic)
-		}
+	topic := &ops.NewTopic{Name: o.topic, Partitions: o.partitions, Replicas: int16(o.replicas), Assignment: assignment, Configs: configs}
+	switch err := ops.CreateTopics(ctx, a.AsClient(), []*ops.NewTopic{topic}, false)[0]; {
+	case err == nil:
+		fmt.Fprintf(e.Stdout, "Created topic %s.\n", o.topic)
+	case !o.ifNotExists || !errors.Is(err, kerr.TopicAlreadyExists):
+		return asTopicsError(err)
 	}
 	return nil
+}
+
+// asTopicsError words a broker's rejection as the tool does. It returns any other error as it is.
+func asTopicsError(err error) error {
+	failure, isOfRequest := errors.AsType[*ops.Error](err)
+	if code, isRejected := errors.AsType[*kerr.Error](err); isOfRequest && isRejected {
+		return topicsError("%s", brokerErrorMessage(code.Code, &failure.Message))
+	}
+	return err
 }
 
 const (
@@ -212,23 +218,11 @@ func (e *env) kafkaAlterTopics(ctx context.Context, a *admin, topics kadm.TopicD
 	if len(assignment) > 0 && len(assignment) != int(o.partitions) {
 		return topicsError("--replica-assignment must list all %d partitions", o.partitions)
 	}
-	bySkipped := map[int][]string{}
+	var growths []ops.Growth
 	for _, t := range topics.Sorted() {
-		skipped := min(len(t.Partitions), len(assignment))
-		bySkipped[skipped] = append(bySkipped[skipped], t.Topic)
+		growths = append(growths, ops.Growth{Topic: t.Topic, Count: o.partitions, Assignment: assignment[min(len(t.Partitions), len(assignment)):]})
 	}
-	for _, skipped := range slices.Sorted(maps.Keys(bySkipped)) {
-		grown, err := a.AddPartitions(ctx, bySkipped[skipped], o.partitions, assignment[skipped:], false)
-		if err != nil {
-			return err
-		}
-		for _, r := range grown {
-			if r.ErrorCode != 0 {
-				return topicsError("%s", brokerErrorMessage(r.ErrorCode, r.ErrorMessage))
-			}
-		}
-	}
-	return nil
+	return asTopicsError(cmp.Or(ops.AddPartitions(ctx, a.AsClient(), growths, false)...))
 }
 
 func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, topics kadm.TopicDetails, o *topicsOptions) error {
@@ -279,11 +273,7 @@ func (o *topicsOptions) passesFilter(p kadm.PartitionDetail, replicationFactor, 
 // describeTopicSettings returns for each topic its min.insync.replicas, and as KEY=VALUE the settings that are not defaults.
 // These include what the topic inherits from the broker's settings.
 func describeTopicSettings(ctx context.Context, a *admin, names []string) (settings map[string][]string, minISR map[string]int, err error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, name := range names {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
-	}
-	resources, err := a.DescribeConfigs(ctx, req)
+	resources, err := a.DescribeConfigs(ctx, ops.ConfigsRequest(kmsg.ConfigResourceTypeTopic, names))
 	settings, minISR = map[string][]string{}, map[string]int{}
 	for _, r := range resources {
 		for _, c := range r.Configs {

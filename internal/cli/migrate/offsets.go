@@ -10,8 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	groups "github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // commitZooKeeperOffsets commits the offsets stored under /consumers in ZooKeeper to the cluster. It uses OffsetCommit v0, because the
@@ -41,21 +43,14 @@ func (c *command) commitZooKeeperOffsets(ctx context.Context) error {
 		}
 		present += len(offsets) - len(missing)
 		for tp, offset := range missing {
-			request := kmsg.NewPtrOffsetCommitRequest()
-			request.Group = group
-			request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: tp.Topic,
-				Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: tp.Partition, Offset: offset, Metadata: new(string)}}}}
-			response, err := request.RequestWith(ctx, client)
-			if err != nil {
-				return fmt.Errorf("group %s: %w", group, err)
-			}
-			switch code := protocol.ErrorCode(response.Topics[0].Partitions[0].ErrorCode); code {
-			case protocol.None:
+			change := ops.OffsetChange{Topic: tp.Topic, Partition: tp.Partition, Offset: offset}
+			switch err := ops.CommitOffsets(ctx, ops.NewClient(client), group, []ops.OffsetChange{change}); {
+			case err == nil:
 				committed++
-			case protocol.ErrUnknownTopicOrPartition:
+			case errors.Is(err, kerr.UnknownTopicOrPartition):
 				unknown++
 			default:
-				return fmt.Errorf("group %s, partition %s: %w", group, tp, code)
+				return err
 			}
 		}
 	}

@@ -437,6 +437,6 @@ func TestActivityOfAGroupNeedsPermissions(t *testing.T) {
 		}
 	}
 	want(1)
-	n.command(0, "acl create --allow-principal User:other --operation Describe --topic orders --cluster")
+	n.command(0, "acl create --allow-principal User:other --operation Describe --topic orders --cluster --execute")
 	want(0)
 }

@@ -67,7 +67,7 @@ func TestPastedGrantAllowsOnlyWhatWasDenied(t *testing.T) {
 	var want []acl.Binding
 	for i, name := range shelltest.Names(t, 60) {
 		who, group := auth.User("app"), name
-		if i%3 == 2 && i > 20 {
+		if i%3 == 2 && i > 20 && !strings.HasPrefix(name, " ") { // `acl create` rejects "User: a" as a typing error
 			who, group = auth.User(name), "g"
 		}
 		grant := acl.Binding{ResourceType: acl.GroupResource, ResourceName: group, PatternType: acl.Literal, Principal: who.String(),

@@ -99,12 +99,11 @@ func (c *cluster) readEncryption(ctx context.Context, a *ops.Admin) {
 	encrypted := map[string]*bool{}
 	var failure error
 	for topics := range slices.Chunk(c.topics, 1000) {
-		req := kmsg.NewPtrDescribeConfigsRequest()
+		var names []string
 		for _, t := range topics {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
-				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name, ConfigNames: []string{metadata.EncryptionKey}})
+			names = append(names, t.Name)
 		}
-		resp, err := ops.Request[*kmsg.DescribeConfigsResponse](ctx, a, req)
+		resp, err := ops.ConfigsRequest(kmsg.ConfigResourceTypeTopic, names, metadata.EncryptionKey).RequestWith(ctx, a.AsClient())
 		if err != nil {
 			failure = err
 			break

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/sr"
 )
@@ -222,18 +223,16 @@ func (e Entity) Parts() (parts []EntityPart) {
 	return parts
 }
 
-// String returns the entity as in "user alice, default client-id".
-func (e Entity) String() string {
-	var texts []string
+func (e Entity) components() ops.QuotaEntity {
+	components := ops.QuotaEntity{}
 	for _, p := range e.Parts() {
-		if p.Name == nil {
-			texts = append(texts, "default "+p.Type)
-		} else {
-			texts = append(texts, p.Type+" "+*p.Name)
-		}
+		components[p.Type] = p.Name
 	}
-	return strings.Join(texts, ", ")
+	return components
 }
+
+// String returns the entity as in "user alice, default client-id".
+func (e Entity) String() string { return e.components().String() }
 
 // QuotaKey identifies one quota of an entity.
 type QuotaKey struct {

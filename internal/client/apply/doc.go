@@ -1,7 +1,7 @@
 // Package apply makes a cluster agree with YAML files that declare topics, users, ACLs, quotas, schemas and settings.
 //
 //	files → [Read] → [Declaration] ┐
-//	                               ├→ [NewPlan] → [Plan] → [Cluster.Validate] → [Cluster.Execute]
+//	                               ├→ [NewPlan] → [Plan] → [Cluster.Validate] → [Cluster.Review] → [Cluster.Execute]
 //	cluster → [Cluster.State] ─────┘
 //
 // If any file is invalid, [Read] rejects all of them. [NewPlan] and [Export] are pure. A [Cluster] sends the requests, to any Kafka

@@ -31,7 +31,7 @@ func (p *Plan) batches() iter.Seq[[]Change] {
 	return func(yield func([]Change) bool) {
 		for rest := p.Changes; len(rest) > 0; {
 			n, records := 1, rest[0].records()
-			for ; n < min(len(rest), batchSize) && rest[n].step == rest[0].step; n++ {
+			for ; n < min(len(rest), batchSize) && rest[n].step == rest[0].step && !rest[0].step.needsOwnRequest(); n++ {
 				records += rest[n].records()
 				if records > maxBatchRecords {
 					break
@@ -43,6 +43,10 @@ func (p *Plan) batches() iter.Seq[[]Change] {
 			rest = rest[n:]
 		}
 	}
+}
+
+func (s step) needsOwnRequest() bool {
+	return s == setLevel || s == registerSchema || s == setCredential || s == deleteCredential
 }
 
 // records estimates the metadata records of a change.
@@ -66,7 +70,7 @@ type run struct {
 }
 
 // Execute makes the changes of a validated plan. It changes nothing if a confirmation or a password is missing, or a
-// password is too short. After any other error some changes may have been made, and a new plan has the rest.
+// password is too short. After any other error p.Results says which changes were made, and a new plan has the rest.
 func (c *Cluster) Execute(ctx context.Context, p *Plan, confirmed []string, getenv func(string) string) error {
 	r := &run{Cluster: c, passwords: map[Login]auth.Secret{}}
 	if names := p.Unconfirmed(confirmed); len(names) > 0 {
@@ -88,18 +92,31 @@ func (c *Cluster) Execute(ctx context.Context, p *Plan, confirmed []string, gete
 			r.passwords[change.credential.Login] = password
 		}
 	}
+	if len(r.problems) > 0 {
+		return r.problems.Err()
+	}
+	steps := &ops.Plan{}
 	for batch := range p.batches() {
-		if len(r.problems) > 0 {
-			break
+		effects := make([]ops.Effect, len(batch))
+		for i := range batch {
+			effects[i] = ops.Effect{Subject: batch[i].Name, Text: batch[i].Action + " " + batch[i].Kind + " " + batch[i].Name}
 		}
-		if batch[0].step == deleteTopic {
-			if err := c.checkStillEmpty(ctx, batch, confirmed); err != nil {
-				return err
+		steps.Append(ops.NewPlan(effects, func(ctx context.Context, _ ops.Client) []error {
+			if batch[0].step == deleteTopic {
+				if err := c.checkStillEmpty(ctx, batch, confirmed); err != nil {
+					return forAll(batch, err)
+				}
 			}
-		}
-		if err := r.send(ctx, batch); err != nil {
-			return err
-		}
+			return r.send(ctx, batch)
+		}))
+	}
+	p.Results, _ = steps.Execute(ctx, c.Admin.AsClient(), ops.Confirmed) // note reports the errors with their positions
+	errs := make([]error, len(p.Results))
+	for i := range errs {
+		errs[i] = p.Results[i].Err
+	}
+	if err := r.note(p.Changes, errs); err != nil {
+		return err
 	}
 	return r.problems.Err()
 }
@@ -109,7 +126,7 @@ func (c *Cluster) passwordMinLength(ctx context.Context, p *Plan) (int, error) {
 	if !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.step == setCredential }) {
 		return 0, nil
 	}
-	minLength, err := c.Admin.PasswordMinLength(ctx)
+	minLength, err := ops.PasswordMinLength(ctx, c.Admin.AsClient())
 	for i := range p.Changes {
 		if text := p.Changes[i].settings[config.PasswordMinLengthKey]; text != nil {
 			planned, _ := strconv.Atoi(strings.TrimSpace(*text)) // the cluster has validated it
@@ -155,238 +172,158 @@ func (c *Cluster) checkStillEmpty(ctx context.Context, batch []Change, confirmed
 		}
 	}
 	empty := c.emptyTopics(ctx, topics)
-	var problems Problems
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		if !empty[name] {
-			problems.Add(Position{}, "topic %s is not deleted: it is no longer known to be empty", name)
+			return &ops.Error{Op: "topic " + name + " is not deleted", Reason: "it is no longer known to be empty"}
 		}
 	}
-	return problems.Err()
+	return nil
 }
 
-// send sends or validates one batch. It notes the changes that the cluster rejects, and returns other errors.
-func (r *run) send(ctx context.Context, batch []Change) error {
-	switch batch[0].step {
-	case alterTopicFirst, alterTopic, alterCluster, setTenantRules:
-		return r.alterConfigs(ctx, batch)
+// send sends or validates one batch, and returns the error of each change. A change that has been made already is no error: the
+// client repeats a request whose response was lost, and Await finds out if the result differs.
+func (r *run) send(ctx context.Context, batch []Change) []error {
+	client, first := r.Admin.AsClient(), &batch[0]
+	switch first.step {
+	case alterTopicFirst, alterTopic:
+		return ops.AlterConfigs(ctx, client, each(batch, (*Change).edit), r.validateOnly)
+	case alterCluster, setTenantRules: // one resource has all settings, because brokers check some of them against each other
+		all := ops.ConfigEdit{Kind: kmsg.ConfigResourceTypeBroker}
+		for i := range batch {
+			all.Changes = append(all.Changes, batch[i].edit().Changes...)
+		}
+		return forAll(batch, ops.AlterConfigs(ctx, client, []ops.ConfigEdit{all}, r.validateOnly)[0])
 	case createTopic:
 		return r.createTopics(ctx, batch)
 	case addPartitions:
-		return r.addPartitions(ctx, batch)
+		errs := ops.AddPartitions(ctx, client, each(batch, (*Change).growth), r.validateOnly)
+		if r.validateOnly {
+			return errs
+		}
+		return ignoring(kerr.InvalidPartitions, errs...)
 	case setQuota, deleteQuota:
 		return r.alterQuotas(ctx, batch)
 	case addReplicas, removeReplicas:
 		if r.validateOnly {
-			return r.validateReplicas(ctx, batch)
+			return forAll(batch, r.validateReplicas(ctx, batch))
 		}
-		return r.changeReplicas(ctx, batch)
+		err := r.changeReplicas(ctx, batch)
+		return forAll(batch, cmp.Or(err, r.problems.Err()))
 	}
 	if r.validateOnly {
-		return nil
+		return forAll(batch, nil)
 	}
-	switch batch[0].step {
+	switch login := first.credential.Login; first.step {
 	case deleteTopic:
-		return r.deleteTopics(ctx, batch)
+		return ignoring(kerr.UnknownTopicOrPartition, ops.DeleteTopics(ctx, client, each(batch, (*Change).topicRef))...)
 	case createDeny, createAllow:
-		bindings := make([]acl.Binding, len(batch))
-		for i := range batch {
-			bindings[i] = batch[i].acl
-		}
-		return r.Admin.CreateACLs(ctx, bindings)
+		return ops.CreateACLs(ctx, client, each(batch, func(c *Change) acl.Binding { return c.acl }))
 	case deleteAllow, deleteDeny:
-		filters := make([]acl.Filter, len(batch))
-		for i := range batch {
-			b := &batch[i].acl
-			filters[i] = acl.Filter{ResourceType: b.ResourceType, ResourceName: &b.ResourceName, PatternType: b.PatternType,
-				Principal: &b.Principal, Host: &b.Host, Operation: b.Operation, Permission: b.Permission}
-		}
-		_, err := r.Admin.DeleteACLs(ctx, filters)
-		return err
-	}
-	for i := range batch {
-		if err := r.sendOne(ctx, &batch[i]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// sendOne makes a change that needs a request of its own.
-func (r *run) sendOne(ctx context.Context, c *Change) error {
-	login := c.credential.Login
-	switch c.step {
+		_, errs := ops.DeleteACLs(ctx, client, each(batch, func(c *Change) acl.Filter { return ops.FilterOf(c.acl) }))
+		return errs
 	case setCredential:
-		set := ops.ScramUpsertion{Mechanism: login.Mechanism, Iterations: int(c.credential.Iterations), Password: r.passwords[login].Reveal()}
-		return r.Admin.SetScram(ctx, login.User, []ops.ScramUpsertion{set}, nil)
+		set := ops.ScramUpsertion{Mechanism: login.Mechanism, Iterations: int(first.credential.Iterations), Password: r.passwords[login].Reveal()}
+		return []error{ops.SetScram(ctx, client, login.User, []ops.ScramUpsertion{set}, nil)}
 	case deleteCredential:
-		if err := r.Admin.SetScram(ctx, login.User, nil, []kadm.ScramMechanism{login.Mechanism}); !errors.Is(err, kerr.ResourceNotFound) {
-			return err
-		}
-		return nil
+		return ignoring(kerr.ResourceNotFound, ops.SetScram(ctx, client, login.User, nil, []kadm.ScramMechanism{login.Mechanism}))
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	if c.step == setLevel {
-		return c.level.Set(ctx, r.Registry)
+	if first.step == setLevel {
+		return []error{first.level.Set(ctx, r.Registry)}
 	}
-	return c.schema.register(ctx, r.Registry, true)
+	return []error{first.schema.register(ctx, r.Registry, true)}
 }
 
-// note records the response to a change. A change that has been made already is no error: the client repeats a request whose
-// response was lost, and Await finds out if the result differs.
-func (r *run) note(c *Change, code int16, message *string) {
-	if c == nil || code == 0 {
-		return
-	}
-	text := ops.ResponseError(code, message, "cannot %s %s %s", c.Action, c.Kind, c.Name).Error()
-	switch err := kerr.ErrorForCode(code); {
-	case c.step == createTopic && errors.Is(err, kerr.TopicAlreadyExists):
-	case c.step == addPartitions && errors.Is(err, kerr.InvalidPartitions) && !r.validateOnly:
-	case c.step == deleteTopic && (errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)):
-	case r.validateOnly && (errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)):
-		r.lacksPermissions.Add(c.at, "%s", text)
-	default:
-		r.problems.Add(c.at, "%s", text)
-	}
-}
-
-func byName(batch []Change) map[string]*Change {
-	changes := make(map[string]*Change, len(batch))
+func each[T any](batch []Change, convert func(*Change) T) []T {
+	all := make([]T, len(batch))
 	for i := range batch {
-		changes[batch[i].Name] = &batch[i]
+		all[i] = convert(&batch[i])
 	}
-	return changes
+	return all
 }
 
-func (r *run) alterConfigs(ctx context.Context, batch []Change) error {
-	kind := kmsg.ConfigResourceTypeTopic
-	changes := byName(batch)
-	if batch[0].Kind == "setting" { // one resource has all settings, because brokers check some of them against each other
-		all := Change{Action: Update, Kind: "the settings", Name: "for all brokers", at: batch[0].at, settings: map[string]*string{}}
-		for i := range batch {
-			maps.Copy(all.settings, batch[i].settings)
+func forAll(batch []Change, err error) []error { return slices.Repeat([]error{err}, len(batch)) }
+
+func ignoring(harmless error, errs ...error) []error {
+	for i, err := range errs {
+		if errors.Is(err, harmless) {
+			errs[i] = nil
 		}
-		kind, changes = kmsg.ConfigResourceTypeBroker, map[string]*Change{"": &all}
 	}
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.ValidateOnly = r.validateOnly
-	for _, name := range slices.Sorted(maps.Keys(changes)) {
-		resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
-		for key, value := range changes[name].settings {
-			op := kmsg.IncrementalAlterConfigOpSet
-			if value == nil {
-				op = kmsg.IncrementalAlterConfigOpDelete
-			}
-			resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: op, Value: value})
+	return errs
+}
+
+// note records the changes that the cluster has rejected, each rejection once. It returns the first error of any other kind.
+func (r *run) note(changes []Change, errs []error) error {
+	isNoted := map[*ops.Error]bool{}
+	for i, err := range errs {
+		rejection, _ := errors.AsType[*ops.Error](err)
+		switch {
+		case err == nil || isNoted[rejection]:
+			continue
+		case rejection == nil || !errors.As(err, new(*kerr.Error)):
+			return err
+		case r.validateOnly && (errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)):
+			r.lacksPermissions.Add(changes[i].at, "%v", err)
+		default:
+			r.problems.Add(changes[i].at, "%v", err)
 		}
-		req.Resources = append(req.Resources, resource)
-	}
-	resp, err := ops.Request[*kmsg.IncrementalAlterConfigsResponse](ctx, r.Admin, req)
-	if err != nil {
-		return &ops.Error{Op: "cannot change settings", Err: err}
-	}
-	for _, resp := range resp.Resources {
-		r.note(changes[resp.ResourceName], resp.ErrorCode, resp.ErrorMessage)
+		isNoted[rejection] = true
 	}
 	return nil
 }
 
-func (r *run) createTopics(ctx context.Context, batch []Change) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.ValidateOnly = r.Admin.TimeoutMs, r.validateOnly
-	for i := range batch {
-		t := batch[i].topic
-		asked := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: cmp.Or(t.Partitions, -1), ReplicationFactor: cmp.Or(t.Replicas, -1)}
-		for key, value := range batch[i].settings {
-			asked.Configs = append(asked.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: value})
+// edit returns the settings of a change of a topic, or of a setting for all brokers.
+func (c *Change) edit() ops.ConfigEdit {
+	e := ops.ConfigEdit{Kind: kmsg.ConfigResourceTypeTopic, Name: c.Name}
+	if c.Kind == "setting" {
+		e = ops.ConfigEdit{Kind: kmsg.ConfigResourceTypeBroker}
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
+		change := ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: key, Value: c.settings[key]}
+		if change.Value == nil {
+			change.Op = kmsg.IncrementalAlterConfigOpDelete
 		}
-		req.Topics = append(req.Topics, asked)
+		e.Changes = append(e.Changes, change)
 	}
-	resp, err := ops.Request[*kmsg.CreateTopicsResponse](ctx, r.Admin, req)
-	if err != nil {
-		return &ops.Error{Op: "cannot create topics", Err: err}
-	}
-	changes := byName(batch)
-	for _, resp := range resp.Topics {
-		if r.validateOnly {
-			r.newPartitions[resp.Topic] = resp.NumPartitions
-		}
-		r.note(changes[resp.Topic], resp.ErrorCode, resp.ErrorMessage)
-	}
-	return nil
+	return e
 }
 
-func (r *run) addPartitions(ctx context.Context, batch []Change) error {
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.TimeoutMillis, req.ValidateOnly = r.Admin.TimeoutMs, r.validateOnly
-	for i := range batch {
-		req.Topics = append(req.Topics, kmsg.CreatePartitionsRequestTopic{Topic: batch[i].Name, Count: batch[i].topic.Partitions})
-	}
-	resp, err := ops.Request[*kmsg.CreatePartitionsResponse](ctx, r.Admin, req)
-	if err != nil {
-		return &ops.Error{Op: "cannot add partitions", Err: err}
-	}
-	changes := byName(batch)
-	for _, resp := range resp.Topics {
-		r.note(changes[resp.Topic], resp.ErrorCode, resp.ErrorMessage)
-	}
-	return nil
-}
+func (c *Change) growth() ops.Growth { return ops.Growth{Topic: c.Name, Count: c.topic.Partitions} }
 
-// deleteTopics deletes by id where the cluster has ids, so that it spares a topic that was created again since the plan.
-func (r *run) deleteTopics(ctx context.Context, batch []Change) error {
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis = r.Admin.TimeoutMs
-	byID := map[[16]byte]*Change{}
-	for i := range batch {
-		c := &batch[i]
-		asked := kmsg.DeleteTopicsRequestTopic{TopicID: c.present.ID}
-		if c.present.ID == [16]byte{} {
-			asked.Topic = &c.Name
+// topicRef has the topic's id, so that a deletion spares a topic that was created again since the plan.
+func (c *Change) topicRef() ops.TopicRef { return ops.TopicRef{Name: c.Name, ID: c.present.ID} }
+
+func (r *run) createTopics(ctx context.Context, batch []Change) []error {
+	topics := each(batch, func(c *Change) *ops.NewTopic {
+		t := &ops.NewTopic{Name: c.Name, Partitions: cmp.Or(c.topic.Partitions, -1), Replicas: cmp.Or(c.topic.Replicas, -1)}
+		for key, value := range c.settings {
+			t.Configs = append(t.Configs, [2]string{key, *value})
 		}
-		byID[c.present.ID] = c
-		req.Topics, req.TopicNames = append(req.Topics, asked), append(req.TopicNames, c.Name)
+		return t
+	})
+	errs := ops.CreateTopics(ctx, r.Admin.AsClient(), topics, r.validateOnly)
+	if r.validateOnly {
+		for _, t := range topics {
+			r.newPartitions[t.Name] = t.Partitions
+		}
 	}
-	resp, err := ops.Request[*kmsg.DeleteTopicsResponse](ctx, r.Admin, req)
-	if err != nil {
-		return &ops.Error{Op: "cannot delete topics", Err: err}
-	}
-	changes := byName(batch)
-	for _, resp := range resp.Topics {
-		r.note(cmp.Or(changes[*cmp.Or(resp.Topic, new(""))], byID[resp.TopicID], &batch[0]), resp.ErrorCode, resp.ErrorMessage)
-	}
-	return nil
+	return ignoring(kerr.TopicAlreadyExists, errs...)
 }
 
-func (r *run) alterQuotas(ctx context.Context, batch []Change) error {
-	req := kmsg.NewPtrAlterClientQuotasRequest()
-	req.ValidateOnly = r.validateOnly
-	entries := map[Entity]int{} // an entity may be in a request only once
-	changes := map[Entity]*Change{}
+func (r *run) alterQuotas(ctx context.Context, batch []Change) []error {
+	var edits []ops.QuotaEdit
+	index := map[Entity]int{} // an entity may be in a request only once
 	for i := range batch {
 		q := &batch[i].quota
-		if changes[q.Entity] == nil {
-			changes[q.Entity] = &Change{Action: Update, Kind: "the quotas of", Name: q.Entity.String(), at: q.At}
-			entries[q.Entity] = len(req.Entries)
-			var entry kmsg.AlterClientQuotasRequestEntry
-			for _, part := range q.Entity.Parts() {
-				entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: part.Type, Name: part.Name})
-			}
-			req.Entries = append(req.Entries, entry)
+		if _, has := index[q.Entity]; !has {
+			index[q.Entity] = len(edits)
+			edits = append(edits, ops.QuotaEdit{Entity: q.Entity.components()})
 		}
-		entry := &req.Entries[entries[q.Entity]]
-		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: q.Key, Value: q.Value, Remove: batch[i].step == deleteQuota})
+		edit := &edits[index[q.Entity]]
+		edit.Changes = append(edit.Changes, ops.QuotaChange{Key: q.Key, Value: q.Value, Remove: batch[i].step == deleteQuota})
 	}
-	resp, err := ops.Request[*kmsg.AlterClientQuotasResponse](ctx, r.Admin, req)
-	if err != nil {
-		return &ops.Error{Op: "cannot change quotas", Err: err}
-	}
-	for _, resp := range resp.Entries {
-		var e Entity
-		for _, part := range resp.Entity {
-			e.set(part.Type, part.Name)
-		}
-		r.note(cmp.Or(changes[e], &batch[0]), resp.ErrorCode, resp.ErrorMessage)
-	}
-	return nil
+	errs := ops.AlterQuotas(ctx, r.Admin.AsClient(), edits, r.validateOnly)
+	return each(batch, func(c *Change) error { return errs[index[c.quota.Entity]] })
 }

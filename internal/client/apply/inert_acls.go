@@ -1,21 +1,16 @@
 package apply
 
 import (
-	"net/netip"
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // Brokers accept many ACLs that match no request. A useless allowing ACL shows at once, because a client is denied. A
 // useless denial does not show, so the rules for denials are stricter.
-
-const (
-	topicForm = "the name of a topic has only ASCII letters, digits, '.', '_' and '-', so this ACL matches no topic; it is no regular expression"
-	hostForm  = "hosts are IP addresses or networks, such as 10.0.0.0/8; brokers do not look up names"
-)
 
 // neverMatches returns why an entry can match no request, or "".
 func (e *aclEntry) neverMatches() string {
@@ -27,8 +22,10 @@ func (e *aclEntry) neverMatches() string {
 		case e.Literal || topic == "*" || topic == "**": // an export writes ** for an ACL on the prefix *
 		case strings.Contains(name, "*"):
 			return "a * can only be at the end of a topic's name, where it makes a prefix"
-		case !canBeginTopic(name):
-			return topicForm
+		default:
+			if mistake := ops.ResourceMistake(&acl.Binding{ResourceType: acl.TopicResource, ResourceName: name}); mistake != "" {
+				return mistake
+			}
 		}
 	}
 	isPattern := func(name string) bool {
@@ -37,28 +34,25 @@ func (e *aclEntry) neverMatches() string {
 	if e.Deny && !e.Literal && slices.ContainsFunc(slices.Concat(e.Groups, e.TransactionalIDs), isPattern) {
 		return "a name is no regular expression, and only a * at its end makes a prefix; if the name has these signs, add literal: true"
 	}
-	if slices.ContainsFunc(e.Hosts, func(host string) bool { return !isHost(strings.Trim(host, "[]")) }) {
-		return hostForm
+	for _, host := range e.Hosts {
+		if mistake := ops.HostMistake(strings.Trim(host, "[]")); mistake != "" {
+			return mistake
+		}
 	}
 	return ""
 }
 
 // deniesNothing returns why an ACL of any kind of file is a denial that can match no request, or "".
 func deniesNothing(b *acl.Binding) string {
-	isNamedTopic := b.ResourceType == acl.TopicResource && (b.PatternType == acl.Prefixed || b.ResourceName != acl.Wildcard)
 	switch {
 	case b.Permission != acl.Deny:
 		return ""
 	case strings.HasSuffix(b.Principal, "*") && b.Principal != acl.WildcardPrincipal:
 		return acl.PrincipalMistake(b.Principal)
-	case isNamedTopic && !canBeginTopic(b.ResourceName):
-		return topicForm
-	case b.PatternType == acl.Prefixed && b.ResourceName == acl.Wildcard:
+	case b.PatternType == acl.Prefixed && b.ResourceName == acl.Wildcard && b.ResourceType != acl.TopicResource:
 		return "the prefix * matches only names that begin with a star"
-	case !isHost(b.Host):
-		return hostForm
 	}
-	return ""
+	return cmp.Or(ops.ResourceMistake(b), ops.HostMistake(b.Host))
 }
 
 // checkDeniedOperations rejects a denial if no request needs one of its operations on that type of resource.
@@ -72,15 +66,4 @@ func (r *reader) checkDeniedOperations(at Position, kind acl.ResourceType, opera
 func isMisspelledUser(principal string) bool {
 	kind, name, _ := strings.Cut(principal, ":")
 	return strings.EqualFold(kind, "User") && (kind != "User" || strings.HasPrefix(name, " "))
-}
-
-// canBeginTopic reports whether the name of some topic begins with a text. The topics . and .. are not allowed.
-func canBeginTopic(text string) bool {
-	return metadata.InvalidTopicName(strings.ReplaceAll(text, ".", "_")) == ""
-}
-
-// isHost leaves the check of a network to [acl.Binding.Validate].
-func isHost(text string) bool {
-	_, err := netip.ParseAddr(text)
-	return err == nil || text == acl.Wildcard || strings.Contains(text, "/")
 }

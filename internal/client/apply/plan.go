@@ -67,7 +67,7 @@ type Change struct {
 	Kind    string   `json:"kind"` // topic, user, acl, quota, schema, subject or setting
 	Name    string   `json:"name"`
 	Details []string `json:"details,omitempty"`
-	// Risk is not empty if the change can delete records or ends a protection. It is then executed only if each name in
+	// Risk is not empty if the change cannot be undone, or ends a protection. It is then executed only if each name in
 	// Confirm is confirmed.
 	Risk    string   `json:"risk,omitempty"`
 	Confirm []string `json:"confirm,omitempty"`
@@ -79,6 +79,7 @@ type Change struct {
 	present    *TopicState
 	settings   map[string]*string // nil deletes a key
 	credential Credential
+	isNewUser  bool
 	acl        acl.Binding
 	quota      Quota
 	level      Level
@@ -97,8 +98,13 @@ type Plan struct {
 	Leftover []string `json:"leftover,omitempty"`
 	// HasUnknownPermissions is true if declared users may have further permissions that cannot be listed. Notes has the reasons.
 	HasUnknownPermissions bool `json:"hasUnknownPermissions,omitempty"`
-	// RetentionLoss has the records that the changes drop, also by the deletion of topics; see [Cluster.FindDropped].
+	// IsIncomplete is true if an entry could not be compared, also for that reason. Passwords do not count: they never can be.
+	IsIncomplete bool `json:"incomplete,omitempty"`
+	// Warnings are those that the commands and the console give for the same changes; see [Cluster.Review].
+	Warnings []ops.Warning `json:"warnings,omitempty"`
+	// RetentionLoss has the records that the changes drop, also by the deletion of topics.
 	ops.RetentionLoss
+	Results ops.Results `json:"-"` // of each change, after [Cluster.Execute]
 
 	defaults map[string]string // the new defaults of topic settings, by topic key
 }
@@ -213,6 +219,7 @@ func (p *planner) planSettings() {
 		old, exists := p.state.Settings[key]
 		if exists && old == nil {
 			p.Notes = append(p.Notes, key+" is not compared, because brokers do not show its value")
+			p.IsIncomplete = true
 			continue
 		}
 		if exists && IsSameValue(*old, next.Text) {
@@ -261,6 +268,9 @@ func (p *planner) planQuotas() {
 	for _, q := range p.declared.Quotas {
 		declared[q.QuotaKey] = true
 		if old, exists := p.state.Quotas[q.QuotaKey]; old != q.Value {
+			if mistake := q.Entity.components().Mistake(); mistake != "" && !exists {
+				p.problems.Add(q.At, "%s", mistake)
+			}
 			p.add(Change{Action: actionFor(exists), Kind: "quota", Name: q.QuotaKey.String(), step: setQuota, at: q.At, quota: q,
 				Details: []string{transition(formatQuota(old), exists, formatQuota(q.Value))}})
 		}

@@ -33,6 +33,10 @@ func (p *planner) planUsers() {
 			uncompared[c.User] = true
 			continue
 		}
+		if mistake := ops.UserNameMistake(c.User); mistake != "" && !existing[c.User] {
+			p.problems.Add(c.At, "%s", mistake)
+		}
+		change.isNewUser = !existing[c.User]
 		isForeign := len(p.options.Prune) > 0 && !p.options.Prune.has(c.User)
 		if isForeign && existing[c.User] && !renewed[c.User] {
 			p.problems.Add(c.At, "user %s exists outside the prefixes, and this entry would set its password; to allow that, add --set-password", c.User)
@@ -75,6 +79,9 @@ func (p *planner) planACLs() {
 		declared[a.Binding], principals[a.Principal] = true, true
 		if p.state.ACLs[a.Binding] {
 			continue
+		}
+		if mistake := ops.ACLMistake(&a.Binding); mistake != "" {
+			p.problems.Add(a.At, "%s", mistake)
 		}
 		c := Change{Action: Create, Kind: "acl", Name: ops.FormatACL(&a.Binding), step: createAllow, at: a.At, acl: a.Binding}
 		if a.Permission == acl.Deny {

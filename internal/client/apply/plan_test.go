@@ -93,7 +93,7 @@ func TestLargePlanNeedsFewRequests(t *testing.T) {
 		name := fmt.Sprint("t", i)
 		d.Topics = append(d.Topics, Topic{Name: name, Partitions: 9})
 		for op := range acl.Operation(4) {
-			d.ACLs = append(d.ACLs, ACL{Binding: acl.Binding{ResourceName: name, Operation: acl.Read + op}})
+			d.ACLs = append(d.ACLs, ACL{Binding: acl.Binding{ResourceName: name, Principal: "User:a", Host: "*", Operation: acl.Read + op}})
 		}
 	}
 	p, err := NewPlan(d, &State{}, Options{})

@@ -90,6 +90,7 @@ func (p *planner) planReplicas(t *Topic, present *TopicState) {
 		p.add(c)
 	} else if isUnsure {
 		p.Notes = append(p.Notes, "not all replicas of topic "+t.Name+" are compared: some may be moving, and the cluster does not list reassignments for this user")
+		p.IsIncomplete = true
 	}
 }
 
@@ -202,4 +203,12 @@ func (r *run) awaitState(ctx context.Context, isDone func(*ops.State) (bool, err
 			return nil, err
 		}
 	}
+}
+
+func byName(batch []Change) map[string]*Change {
+	changes := make(map[string]*Change, len(batch))
+	for i := range batch {
+		changes[batch[i].Name] = &batch[i]
+	}
+	return changes
 }

@@ -169,6 +169,8 @@ func (d *Declaration) accounts() (all []string) {
 func (p *planner) noteUnknownPermissions(notes ...string) {
 	p.Notes = append(p.Notes, notes...)
 	p.HasUnknownPermissions = p.HasUnknownPermissions || len(notes) > 0
+	// A cluster without an authorizer has no permissions that the files could declare.
+	p.IsIncomplete = p.IsIncomplete || (p.HasUnknownPermissions && !p.state.HasNoAuthorizer)
 }
 
 // confirmEndOfGroupDenials asks for a confirmation of each denial whose group loses a member.

@@ -227,11 +227,7 @@ func isEncryption(key, value string) bool {
 }
 
 func describeConfigs(ctx context.Context, a *ops.Admin, kind kmsg.ConfigResourceType, names []string) ([]kmsg.DescribeConfigsResponseResource, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, name := range names {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
-	}
-	resp, err := ops.Request[*kmsg.DescribeConfigsResponse](ctx, a, req)
+	resp, err := ops.ConfigsRequest(kind, names).RequestWith(ctx, a.AsClient())
 	if err != nil {
 		return nil, &ops.Error{Op: "cannot read settings", Err: err}
 	}
@@ -251,7 +247,7 @@ func (s *State) readSettings(ctx context.Context, a *ops.Admin) error {
 }
 
 func (s *State) readUsers(ctx context.Context, a *ops.Admin) error {
-	credentials, err := a.ScramUsers(ctx)
+	credentials, err := ops.ScramUsers(ctx, a.AsClient())
 	for _, c := range credentials {
 		s.Credentials[Login{c.User, ops.ParseScramMechanism(c.Mechanism)}] = c.Iterations
 	}
@@ -271,7 +267,7 @@ func (s *State) readACLs(ctx context.Context, a *ops.Admin) error {
 }
 
 func (s *State) readQuotas(ctx context.Context, a *ops.Admin) error {
-	entries, err := a.Quotas(ctx, nil, false)
+	entries, err := ops.DescribeQuotas(ctx, a.AsClient(), nil, false)
 	for _, entry := range entries {
 		var e Entity
 		for _, part := range entry.Entity {
@@ -298,11 +294,8 @@ func (c *Cluster) emptyTopics(ctx context.Context, topics map[string]*TopicState
 			partitions = append(partitions, protocol.TopicPartition{Topic: name, Partition: p})
 		}
 	}
-	starts := ops.ListOffsets(ctx, c.Admin.AsClient(), partitions, ops.EarliestOffset)
-	for p, end := range ops.ListOffsets(ctx, c.Admin.AsClient(), partitions, ops.LatestOffset) {
-		if start := starts[p]; start.Err != nil || end.Err != nil || start.Offset != end.Offset {
-			delete(empty, p.Topic)
-		}
+	for name := range ops.MayHaveRecords(ctx, c.Admin.AsClient(), partitions) {
+		delete(empty, name)
 	}
 	return empty
 }

@@ -30,7 +30,7 @@ func (c *Cluster) Validate(ctx context.Context, p *Plan, willExecute bool) error
 	defaults := p.defaults
 	for batch := range p.batches() {
 		if batch[0].step == alterTopicFirst { // it must be valid with the old defaults too
-			if err := r.send(ctx, batch); err != nil {
+			if err := r.note(batch, r.send(ctx, batch)); err != nil {
 				return err
 			}
 		}
@@ -38,7 +38,7 @@ func (c *Cluster) Validate(ctx context.Context, p *Plan, willExecute bool) error
 			continue
 		}
 		before := len(r.problems)
-		if err := r.send(ctx, batch); err != nil {
+		if err := r.note(batch, r.send(ctx, batch)); err != nil {
 			return err
 		}
 		if batch[0].step == alterCluster && len(r.problems) > before {
@@ -93,17 +93,9 @@ func (c *Cluster) readTenants(ctx context.Context) (tenants, error) {
 	for _, topic := range m.Topics {
 		t.partitions[*topic.Topic] = int64(len(topic.Partitions))
 	}
-	resources, err := describeConfigs(ctx, c.Admin, kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(m.Brokers[0].NodeID))})
+	values, err := ops.ReadSettings(ctx, c.Admin.AsClient(), kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(m.Brokers[0].NodeID)))
 	if err != nil {
 		return t, err
-	}
-	values := map[string]string{}
-	for _, r := range resources {
-		for _, entry := range r.Configs {
-			if entry.Value != nil {
-				values[entry.Name] = *entry.Value
-			}
-		}
 	}
 	t.Rules, err = ops.ParseTenantRules(values[tenant.RulesKey], values)
 	return t, err

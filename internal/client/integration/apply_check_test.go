@@ -109,7 +109,7 @@ func TestCheckDoesNotSayAgreesIfItCannotComparePermissions(t *testing.T) {
 	barnabas(t, b, 0, "apply", "--execute", "-f", file)
 	check := []string{"apply", "--check", "-f", file}
 	for note, args := range map[string][]string{"allow.everyone.if.no.acl.found": check, "super users and groups are not compared": asUser(b, "a", check...)} {
-		if out := barnabas(t, b, 0, args...); strings.Contains(out, "agrees") || !strings.Contains(out, note) {
+		if out := barnabas(t, b, 4, args...); strings.Contains(out, "agrees") || !strings.Contains(out, note) {
 			t.Errorf("want %q in:\n%s", note, out)
 		}
 	}

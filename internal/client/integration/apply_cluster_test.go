@@ -35,7 +35,8 @@ func variables(name string) string {
 // secured has an authorizer, a registry, and a listener for SCRAM after the one on which the tests may do everything.
 var secured = []string{
 	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
-	"listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=SCRAM-SHA-512",
+	"listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
+	"listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 	"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 	"barnabas.http.listeners=HTTP://127.0.0.1:0", "listener.name.http.barnabas.sasl.anonymous.enable=true", "offsets.topic.num.partitions=1",
 }
@@ -145,8 +146,8 @@ func TestRejectedFileChangesNothing(t *testing.T) {
 	for wrong, want := range map[string]string{
 		"topics: [{name: b, replicas: 2}]":                                                "kafka.yaml:3: cannot create topic b",
 		"topics: [{name: b, config: {retention: 1}}]":                                     "kafka.yaml:3: cannot create topic b: Unknown topic config name",
-		"cluster: {log.cleanup.policy: no}":                                               "kafka.yaml:3: cannot update the settings",
-		"quotas: [{user: u, limits: {bytes: 1}}]":                                         "kafka.yaml:3: cannot update the quotas of user u",
+		"cluster: {log.cleanup.policy: no}":                                               "kafka.yaml:3: cannot change settings of all brokers",
+		"quotas: [{user: u, limits: {bytes: 1}}]":                                         "kafka.yaml:3: cannot change the quotas of user u",
 		"users: [{name: u, password: {env: " + password + "}}]":                           "kafka.yaml:3: user u has no password",
 		"users: [{name: u, password: {file: " + password + "}}]":                          "kafka.yaml:3: user u has no password",
 		`schemas: [{subject: s, versions: [{text: '"int"'}]}]`:                            "kafka.yaml:3: the schema is not compatible",

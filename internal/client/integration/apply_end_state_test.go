@@ -43,7 +43,7 @@ func TestInvalidEndStateIsRejectedByThePlan(t *testing.T) {
 		"topics: [{name: shop.a, partitions: 6}, {name: shop.b, partitions: 6}]":                                            "would have 12 partitions",
 		"topics: [{name: shop.a, partitions: 10}, {name: shop.b}]":                                                          "would have 11 partitions",
 		"{cluster: {log.cleaner.max.compaction.lag.ms: 1h}, topics: [{name: b, config: {min.compaction.lag.ms: 2h}}]}":      "cannot create topic b",
-		"{cluster: {log.cleaner.max.compaction.lag.ms: 1h}, topics: [{name: shop.a, config: {min.compaction.lag.ms: 2h}}]}": "cannot update topic shop.a",
+		"{cluster: {log.cleaner.max.compaction.lag.ms: 1h}, topics: [{name: shop.a, config: {min.compaction.lag.ms: 2h}}]}": "settings of topic shop.a",
 		"{cluster: {log.segment.bytes: 4MB}, topics: [{name: shop.b, config: {segment.bytes: 2MB}}]}":                       "locks segment.bytes",
 		`schemas: [{subject: s, versions: [{text: '"long"'}, {text: '"int"'}]}]`:                                            "not compatible",
 		`schemas: [{subject: old, compatibility: FULL, versions: [{text: '"long"'}]}]`:                                      "not compatible",

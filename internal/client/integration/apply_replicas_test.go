@@ -43,7 +43,8 @@ func TestUnchangedFileIsAcceptedWhileAReplicaMoves(t *testing.T) {
 	if out := barnabas(t, b, 0, "apply", "--check", "-f", file); strings.Contains(out, "Note") {
 		t.Errorf("an administrator gets:\n%s", out)
 	}
-	barnabas(t, b, 0, "acl", "create", "--deny-principal", "User:ANONYMOUS", "--operation", "Describe", "--cluster")
+	barnabas(t, b, 0, "acl", "create", "--deny-principal", "User:ANONYMOUS", "--operation", "Describe", "--cluster", "--execute")
 	brokertest.AwaitMetadata(t, b.Brokers()...)
 	wantText(t, barnabas(t, b, 0, "apply", "--execute", "-f", file), "some may be moving")
+	wantText(t, barnabas(t, b, 4, "apply", "--check", "-f", file), "not all entries of the files could be compared")
 }

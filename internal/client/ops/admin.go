@@ -31,7 +31,33 @@ func NewAdmin(cl *kgo.Client, timeout time.Duration, connect func(...kgo.Opt) (*
 }
 
 // AsClient returns the client for the functions of this package.
-func (a *Admin) AsClient() Client { return NewClient(a.Raw) }
+func (a *Admin) AsClient() Client { return adminClient{a.cluster.client, a} }
+
+// adminClient sends the requests that any broker can handle to the target of an Admin.
+type adminClient struct {
+	Client
+	admin *Admin
+}
+
+// Request implements Client.
+func (c adminClient) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return c.admin.target.Request(ctx, req)
+}
+
+// usesControllers reports whether a client is connected to controllers, which know no records and serve no Metadata.
+func usesControllers(client Client) bool {
+	c, _ := client.(adminClient)
+	_, isController := c.Client.(*controllerClient)
+	return isController
+}
+
+// changeTimeoutMs returns how long the controller may take for a change.
+func changeTimeoutMs(client Client) int32 {
+	if c, isAdmin := client.(adminClient); isAdmin {
+		return c.admin.TimeoutMs
+	}
+	return 10_000
+}
 
 // Cluster returns the operations on the brokers and replicas of the cluster.
 func (a *Admin) Cluster() *Cluster { return a.cluster }

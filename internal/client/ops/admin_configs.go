@@ -2,7 +2,9 @@ package ops
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -58,16 +60,46 @@ func FormatConfigValue(c *kmsg.DescribeConfigsResponseResourceConfig) string {
 	return FormatConfigEntry(&entry)
 }
 
+// ConfigsRequest returns a request for settings of some resources. Without keys it asks for all settings.
+func ConfigsRequest(kind kmsg.ConfigResourceType, names []string, keys ...string) *kmsg.DescribeConfigsRequest {
+	return &kmsg.DescribeConfigsRequest{Resources: mapSlice(names, func(name string) kmsg.DescribeConfigsRequestResource {
+		return kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: keys}
+	})}
+}
+
 // DescribeConfigs sends a DescribeConfigs request and returns an error if any resource cannot be read.
-func (a *Admin) DescribeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) ([]kmsg.DescribeConfigsResponseResource, error) {
+func DescribeConfigs(ctx context.Context, client Client, req *kmsg.DescribeConfigsRequest) ([]kmsg.DescribeConfigsResponseResource, error) {
 	var resources []kmsg.DescribeConfigsResponseResource
-	for _, shard := range a.cluster.client.RequestSharded(ctx, req) {
+	for _, shard := range client.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			return nil, wrapError(shard.Err, "cannot read settings")
 		}
 		resources = append(resources, shard.Resp.(*kmsg.DescribeConfigsResponse).Resources...)
 	}
 	return resources, ConfigsError(resources)
+}
+
+// DescribeConfigs is the function of that name.
+func (a *Admin) DescribeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) ([]kmsg.DescribeConfigsResponseResource, error) {
+	return DescribeConfigs(ctx, a.AsClient(), req)
+}
+
+// ReadSettings returns the effective values of some settings of a resource, or of all. It leaves out the sensitive ones.
+func ReadSettings(ctx context.Context, client Client, kind kmsg.ConfigResourceType, name string, keys ...string) (map[string]string, error) {
+	resources, err := DescribeConfigs(ctx, client, ConfigsRequest(kind, []string{name}, keys...))
+	return valuesOf(resources), err
+}
+
+func valuesOf(resources []kmsg.DescribeConfigsResponseResource) map[string]string {
+	values := map[string]string{}
+	for _, r := range resources {
+		for _, c := range r.Configs {
+			if c.Value != nil {
+				values[c.Name] = *c.Value
+			}
+		}
+	}
+	return values
 }
 
 // ConfigChange is one step of IncrementalAlterConfigs.
@@ -77,34 +109,88 @@ type ConfigChange struct {
 	Value *string
 }
 
-// AlterConfigs applies the changes to each resource and returns the names of the resources that accepted them.
-func (a *Admin) AlterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string,
-	changes []ConfigChange, validateOnly bool) (altered []string, err error) {
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.ValidateOnly = validateOnly
-	for _, name := range names {
-		r := kmsg.NewIncrementalAlterConfigsRequestResource()
-		r.ResourceType, r.ResourceName = kind, name
-		for _, change := range changes {
-			c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-			c.Name, c.Op, c.Value = change.Key, change.Op, change.Value
-			r.Configs = append(r.Configs, c)
+// EditsOf returns the same changes for each of several resources.
+func EditsOf(kind kmsg.ConfigResourceType, names []string, changes ...ConfigChange) []ConfigEdit {
+	return mapSlice(names, func(name string) ConfigEdit { return ConfigEdit{Kind: kind, Name: name, Changes: changes} })
+}
+
+func (e ConfigEdit) resource() string { return DescribeResource(e.Kind, e.Name) }
+
+// AlterConfigs sends edits without any check, and returns the error of each; see [PlanSettings].
+func AlterConfigs(ctx context.Context, client Client, edits []ConfigEdit, validateOnly bool) []error {
+	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: validateOnly}
+	for _, e := range edits {
+		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: e.Kind, ResourceName: e.Name}
+		for _, c := range e.Changes {
+			r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Key, Op: c.Op, Value: c.Value})
 		}
 		req.Resources = append(req.Resources, r)
 	}
-	var errs []error
-	for _, shard := range a.cluster.client.RequestSharded(ctx, req) {
+	found := map[string]error{}
+	var err error
+	for _, shard := range client.RequestSharded(ctx, req) {
 		if shard.Err != nil {
-			errs = append(errs, wrapError(shard.Err, "cannot change settings"))
+			err = shard.Err
 			continue
 		}
 		for _, r := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-			if err := ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
-				errs = append(errs, err)
-				continue
-			}
-			altered = append(altered, r.ResourceName)
+			resource := DescribeResource(r.ResourceType, r.ResourceName)
+			found[resource] = ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", resource)
 		}
 	}
-	return altered, errors.Join(errs...)
+	return errorsOf(edits, ConfigEdit.resource, found, err, "cannot change settings")
+}
+
+// SetConfigs is [AlterConfigs] for a command that makes the same changes to each resource, as a part of another operation.
+func (a *Admin) SetConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, changes ...ConfigChange) error {
+	return JoinErrors(AlterConfigs(ctx, a.AsClient(), EditsOf(kind, names, changes...), false))
+}
+
+// SettingsPlan is a plan that changes settings.
+type SettingsPlan struct {
+	*Plan
+	Loss RetentionLoss
+}
+
+// PlanSettings plans edits of settings, with an effect for each. They need a confirmation if they may drop records.
+func PlanSettings(ctx context.Context, client Client, edits []ConfigEdit, validateOnly bool) (*SettingsPlan, error) {
+	if err := JoinErrors(mapSlice(edits, func(e ConfigEdit) error { return CheckSettingKeys(ctx, client, e) })); err != nil {
+		return nil, err
+	}
+	effects := mapSlice(edits, func(e ConfigEdit) Effect {
+		keys := mapSlice(e.Changes, func(c ConfigChange) string { return c.Key })
+		return Effect{e.Name, "change " + strings.Join(keys, ", ") + " of " + e.resource()}
+	})
+	p := &SettingsPlan{Plan: NewPlan(effects, func(ctx context.Context, client Client) []error {
+		return AlterConfigs(ctx, client, edits, validateOnly)
+	})}
+	for _, e := range edits {
+		p.dependOn(mapSlice(e.Changes, func(c ConfigChange) string { return fmt.Sprintf("%d %q", c.Op, orEmpty(c.Value)) }))
+	}
+	p.Loss, p.Warnings = ReviewRetention(ctx, client, edits)
+	if p.NeedsConfirmation() && !validateOnly {
+		// A confirmation would not help with a change that the cluster rejects. Any other failure does not count: a broker that
+		// hangs may have used up the time for the plan, and the change could then never be confirmed.
+		if err := JoinErrors(AlterConfigs(ctx, client, edits, true)); OutcomeOf(err) == NotDone {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+// ReviewRetention returns the records that edits drop, and a warning if there may be any.
+func ReviewRetention(ctx context.Context, client Client, edits []ConfigEdit) (RetentionLoss, []Warning) {
+	if deadline, isLimited := ctx.Deadline(); isLimited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4) // the rest is for the change
+		defer cancel()
+	}
+	loss, err := FindRetentionLoss(ctx, client, edits, time.Now())
+	switch {
+	case err != nil:
+		return loss, []Warning{risk(WarnDropsRecords, "", "the change may drop records: %v", err)}
+	case !loss.IsEmpty():
+		return loss, []Warning{risk(WarnDropsRecords, "", "the change drops records")}
+	}
+	return loss, nil
 }

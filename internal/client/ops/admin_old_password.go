@@ -13,20 +13,13 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
-// ChangePasswordKeepingOld sets a user's password for some mechanisms, and keeps the present one valid for the time keep.
+// changePasswordKeepingOld sets a user's password for some mechanisms, and keeps the present one valid for the time keep.
 // Only the derived keys are sent, with which a client cannot log in. It returns when the old password expires, or the zero
 // time if none is valid.
-func (a *Admin) ChangePasswordKeepingOld(ctx context.Context, user string, mechanisms []kadm.ScramMechanism, password string,
+func changePasswordKeepingOld(ctx context.Context, client Client, user string, mechanisms []kadm.ScramMechanism, password string,
 	keep time.Duration) (time.Time, error) {
 	what := "cannot change the password of user " + user
-	minLength, err := a.PasswordMinLength(ctx)
-	if err != nil {
-		return time.Time{}, err
-	}
-	if err := auth.CheckPasswordLength(user, password, minLength); err != nil {
-		return time.Time{}, err
-	}
-	salts, err := adminapi.PasswordSalts.Call(ctx, a.target, adminapi.User{Name: user})
+	salts, err := adminapi.PasswordSalts.Call(ctx, client, adminapi.User{Name: user})
 	if err != nil {
 		return time.Time{}, wrapCallError(err, what)
 	}
@@ -34,16 +27,16 @@ func (a *Admin) ChangePasswordKeepingOld(ctx context.Context, user string, mecha
 	for _, mechanism := range mechanisms {
 		keys, err := derivePasswordKeys(salts, mechanism, password)
 		if err != nil {
-			return time.Time{}, fmt.Errorf("%s: %w", what, err)
+			return time.Time{}, reject(what, "%v", err)
 		}
 		change.Keys = append(change.Keys, keys)
 	}
-	old, err := adminapi.ChangePassword.Call(ctx, a.target, change)
+	old, err := adminapi.ChangePassword.Call(ctx, client, change)
 	return expiryOfOldPassword(old), wrapCallError(err, what)
 }
 
-// ExpireOldPassword makes a user's old password expire after a time, which may be 0. Its result is that of
-// [Admin.ChangePasswordKeepingOld].
+// ExpireOldPassword makes a user's old password expire after a time, which may be 0. It returns when that password
+// expires, or the zero time if none is valid.
 func (a *Admin) ExpireOldPassword(ctx context.Context, user string, after time.Duration) (time.Time, error) {
 	old, err := adminapi.ExpireOldPassword.Call(ctx, a.target, adminapi.OldPasswordExpiry{User: user, AfterMs: after.Milliseconds()})
 	return expiryOfOldPassword(old), wrapCallError(err, "cannot change the old password of user "+user)

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -18,6 +19,8 @@ const (
 	ScramMinIterations     = 4096
 	ScramMaxIterations     = 16384
 	ScramDefaultIterations = 4096
+	// UserIterations is the count of a [PasswordChange] that names none.
+	UserIterations = 8192
 )
 
 // ParseScramMechanism parses the name of a SCRAM mechanism. It returns 0 for any other name.
@@ -38,14 +41,12 @@ type ScramCredential struct {
 }
 
 // ScramUsers returns the credentials of some users, or of all. Users without credentials are left out.
-func (a *Admin) ScramUsers(ctx context.Context, names ...string) ([]ScramCredential, error) {
+func ScramUsers(ctx context.Context, client Client, names ...string) ([]ScramCredential, error) {
 	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
 	for _, name := range names {
-		u := kmsg.NewDescribeUserSCRAMCredentialsRequestUser()
-		u.Name = name
-		req.Users = append(req.Users, u)
+		req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
 	}
-	resp, err := Request[*kmsg.DescribeUserSCRAMCredentialsResponse](ctx, a, req)
+	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return nil, wrapError(err, "cannot list users")
 	}
@@ -69,10 +70,10 @@ func (a *Admin) ScramUsers(ctx context.Context, names ...string) ([]ScramCredent
 }
 
 // PasswordMinLength asks a broker how many characters a new password needs. For Apache Kafka the result is 0.
-func (a *Admin) PasswordMinLength(ctx context.Context) (minLength int, err error) {
+func PasswordMinLength(ctx context.Context, client Client) (minLength int, err error) {
 	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
 	req.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: auth.PasswordRuleUser}}
-	resp, err := Request[*kmsg.DescribeUserSCRAMCredentialsResponse](ctx, a, req)
+	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return 0, wrapError(err, "cannot ask for the minimum length of passwords")
 	}
@@ -85,10 +86,11 @@ func (a *Admin) PasswordMinLength(ctx context.Context) (minLength int, err error
 }
 
 // SetScram sets a user's password for some mechanisms and deletes it for others. Each change needs its own request, because
-// brokers allow a user to appear only once per request. Nothing changes if a password is too short for the cluster.
-func (a *Admin) SetScram(ctx context.Context, user string, set []ScramUpsertion, remove []kadm.ScramMechanism) error {
+// brokers allow a user to appear only once per request. Nothing changes if a password is too short for the cluster. It makes no
+// other check; see [PlanPassword] and [PlanUserDeletion].
+func SetScram(ctx context.Context, client Client, user string, set []ScramUpsertion, remove []kadm.ScramMechanism) error {
 	for _, s := range set {
-		minLength, err := a.PasswordMinLength(ctx)
+		minLength, err := PasswordMinLength(ctx, client)
 		if err != nil {
 			return err
 		}
@@ -96,41 +98,27 @@ func (a *Admin) SetScram(ctx context.Context, user string, set []ScramUpsertion,
 			return err
 		}
 	}
+	var requests []*kmsg.AlterUserSCRAMCredentialsRequest
 	for _, m := range remove {
-		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-		d := kmsg.NewAlterUserSCRAMCredentialsRequestDeletion()
-		d.Name, d.Mechanism = user, int8(m)
-		req.Deletions = append(req.Deletions, d)
-		if err := a.alterScram(ctx, user, req); err != nil {
-			return err
-		}
+		requests = append(requests, &kmsg.AlterUserSCRAMCredentialsRequest{
+			Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: user, Mechanism: int8(m)}}})
 	}
 	for _, s := range set {
-		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-		u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
-		u.Name = user
-		u.Mechanism = int8(s.Mechanism)
-		u.Iterations = int32(s.Iterations)
-		u.Salt = auth.NewScramSalt()
+		u := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: user, Mechanism: int8(s.Mechanism), Iterations: int32(s.Iterations), Salt: auth.NewScramSalt()}
 		u.SaltedPassword = auth.SaltPassword(auth.ScramHash(s.Mechanism), s.Password, u.Salt, u.Iterations)
-		req.Upsertions = append(req.Upsertions, u)
-		if err := a.alterScram(ctx, user, req); err != nil {
+		requests = append(requests, &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{u}})
+	}
+	for _, req := range requests {
+		resp, err := req.RequestWith(ctx, client)
+		err = wrapError(err, "cannot change user %s", user)
+		for _, r := range orZero(resp).Results {
+			err = cmp.Or(err, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func (a *Admin) alterScram(ctx context.Context, user string, req *kmsg.AlterUserSCRAMCredentialsRequest) error {
-	resp, err := Request[*kmsg.AlterUserSCRAMCredentialsResponse](ctx, a, req)
-	if err != nil {
-		return wrapError(err, "cannot change user %s", user)
-	}
-	var errs []error
-	for _, r := range resp.Results {
-		errs = append(errs, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
-	}
-	return errors.Join(errs...)
 }
 
 // ScramUpsertion is a password to set.

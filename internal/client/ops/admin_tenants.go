@@ -28,7 +28,7 @@ type Tenant struct {
 
 // Tenants returns the tenants in the order of their rules. If a broker does not respond, it returns them with an error.
 func (a *Admin) Tenants(ctx context.Context) ([]Tenant, error) {
-	ofCluster, err := a.brokerValues(ctx, "", tenant.RulesKey)
+	ofCluster, err := ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeBroker, "", tenant.RulesKey)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (a *Admin) Tenants(ctx context.Context) ([]Tenant, error) {
 	if len(m.Brokers) == 0 {
 		return nil, &Error{Op: "cannot list the tenants", Reason: "the cluster's metadata lists no brokers"}
 	}
-	values, err := a.brokerValues(ctx, strconv.Itoa(int(m.Brokers[0].NodeID)), config.ProtectedTopicKeys...)
+	values, err := ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(m.Brokers[0].NodeID)), config.ProtectedTopicKeys...)
 	if err != nil {
 		return nil, err
 	}
@@ -73,26 +73,7 @@ func (a *Admin) AddTenantRules(ctx context.Context, prefix string, rules []strin
 		return &Error{Op: "cannot add the rules", Reason: "this cluster has no rules for tenants"} // Apache Kafka would store and ignore them
 	}
 	change := ConfigChange{Op: kmsg.IncrementalAlterConfigOpAppend, Key: tenant.RulesKey, Value: new(prefix + " " + strings.Join(rules, " "))}
-	_, err := a.AlterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []ConfigChange{change}, false)
-	return err
-}
-
-// brokerValues returns some settings of a broker or, for the id "", of the cluster.
-func (a *Admin) brokerValues(ctx context.Context, id string, keys ...string) (map[string]string, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, id, keys
-	req.Resources = append(req.Resources, r)
-	resources, err := a.DescribeConfigs(ctx, req)
-	values := map[string]string{}
-	for _, r := range resources {
-		for _, c := range r.Configs {
-			if c.Value != nil {
-				values[c.Name] = *c.Value
-			}
-		}
-	}
-	return values, err
+	return a.SetConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, change)
 }
 
 // sumTenantFigures adds up what each broker counts for the partitions that it leads and the groups that it coordinates.

@@ -3,12 +3,15 @@ package ops
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
@@ -84,8 +87,20 @@ func (a *Admin) ExpireAnyToken(ctx context.Context, id string) error {
 	return wrapCallError(err, "cannot expire token "+id+" as an administrator")
 }
 
-// TokensOfUser returns the valid tokens that a user owns or has created. It needs Alter on the cluster.
-func (a *Admin) TokensOfUser(ctx context.Context, user string) ([]adminapi.Token, error) {
-	tokens, err := adminapi.UserTokens.All(ctx, a.target, adminapi.User{Name: user})
-	return tokens, wrapCallError(err, "cannot list the delegation tokens of user "+user)
+// ReviewTokens warns of each valid delegation token that a user owns or has created, because a token logs in without the password.
+func ReviewTokens(ctx context.Context, client Client, user string) []Warning {
+	if lacksOnCluster(ctx, client, acl.Alter) { // the list would be denied, and so is any change of the user
+		return nil
+	}
+	tokens, err := adminapi.UserTokens.All(ctx, client, adminapi.User{Name: user})
+	switch {
+	case errors.Is(err, adminapi.ErrNotSupported):
+		return []Warning{notice(WarnTokenStays, user, "if the user has delegation tokens, they stay valid: `barnabas token list` shows them")}
+	case err != nil:
+		return []Warning{notice(WarnTokenStays, user, "cannot list the delegation tokens of user %s: %v", user, err)}
+	}
+	return mapSlice(tokens, func(t adminapi.Token) Warning {
+		return notice(WarnTokenStays, user, "delegation token %s of %s stays valid until %s: %s removes it",
+			t.ID, t.Owner, time.UnixMilli(t.ExpiryMs).UTC().Format(time.RFC3339), suggest.Command("barnabas token expire %s", t.ID))
+	})
 }

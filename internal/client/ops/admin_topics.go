@@ -15,48 +15,6 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// CreateTopics creates topics that share the same settings, and returns the result for each.
-func (a *Admin) CreateTopics(ctx context.Context, names []string, partitions, replicas int32, assignment [][]int32,
-	configs [][2]string, validateOnly bool) ([]kmsg.CreateTopicsResponseTopic, error) {
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.NumPartitions, t.ReplicationFactor = partitions, int16(replicas)
-	for i, replicas := range assignment {
-		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: replicas})
-	}
-	for _, kv := range configs {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: kv[0], Value: &kv[1]})
-	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.ValidateOnly = a.TimeoutMs, validateOnly
-	for _, t.Topic = range names {
-		req.Topics = append(req.Topics, t)
-	}
-	resp, err := Request[*kmsg.CreateTopicsResponse](ctx, a, req)
-	if err != nil {
-		return nil, err
-	}
-	return resp.Topics, nil
-}
-
-// AddPartitions sends a CreatePartitions request and returns the result for each topic.
-func (a *Admin) AddPartitions(ctx context.Context, names []string, partitions int32,
-	assignment [][]int32, validateOnly bool) ([]kmsg.CreatePartitionsResponseTopic, error) {
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.TimeoutMillis, req.ValidateOnly = a.TimeoutMs, validateOnly
-	t := kmsg.CreatePartitionsRequestTopic{Count: partitions}
-	for _, replicas := range assignment {
-		t.Assignment = append(t.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: replicas})
-	}
-	for _, t.Topic = range names {
-		req.Topics = append(req.Topics, t)
-	}
-	resp, err := Request[*kmsg.CreatePartitionsResponse](ctx, a, req)
-	if err != nil {
-		return nil, wrapError(err, "cannot add partitions")
-	}
-	return resp.Topics, nil
-}
-
 // FormatTopicID writes a topic's id as Kafka does; "" for none.
 func FormatTopicID(id [16]byte) string {
 	if id == [16]byte{} {
@@ -150,18 +108,12 @@ func (a *Admin) DescribeTopics(ctx context.Context, names []string) ([]TopicDesc
 	if len(all) == 0 {
 		return all, nil
 	}
-	configs := kmsg.NewPtrDescribeConfigsRequest()
-	for i := range all {
-		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, all[i].Name
-		configs.Resources = append(configs.Resources, r)
-	}
 	sizes := make(chan kadm.DescribedAllLogDirs, 1)
 	go func() {
 		dirs, _ := a.DescribeAllLogDirs(ctx, set)
 		sizes <- dirs
 	}()
-	described, err := a.DescribeConfigs(ctx, configs)
+	described, err := a.DescribeConfigs(ctx, ConfigsRequest(kmsg.ConfigResourceTypeTopic, m.Topics.Names()))
 	if err != nil {
 		return nil, err
 	}

@@ -14,13 +14,7 @@ import (
 // MinISRs returns min.insync.replicas by topic. It leaves out the topics on which the user lacks DescribeConfigs, and denial is the
 // error of the first.
 func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[string]int, denial, err error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, name := range names {
-		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, name, []string{"min.insync.replicas"}
-		req.Resources = append(req.Resources, r)
-	}
-	resp, err := from.Request(ctx, req)
+	resp, err := from.Request(ctx, ConfigsRequest(kmsg.ConfigResourceTypeTopic, names, "min.insync.replicas"))
 	if err != nil {
 		return nil, nil, wrapError(err, "cannot read settings")
 	}
@@ -45,11 +39,7 @@ func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[
 // readMoveSettings sets Drained, DrainedKnown and ReassignmentRate. They stay zero if they cannot be read, because the user is
 // not authorized or the broker is Apache Kafka.
 func (s *State) readMoveSettings(ctx context.Context, newest kmsg.Requestor) error {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{metadata.DrainedBrokersKey, ReassignmentRateKey}
-	req.Resources = append(req.Resources, r)
-	resp, err := newest.Request(ctx, req)
+	resp, err := newest.Request(ctx, ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{""}, metadata.DrainedBrokersKey, ReassignmentRateKey))
 	if err != nil {
 		return wrapError(err, "cannot read which brokers are drained")
 	}

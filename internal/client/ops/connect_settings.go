@@ -69,21 +69,14 @@ func (l Login) Hints() (hints []string) {
 // FindSASLListener returns the address and the security protocol of a broker's listener for logins, or empty strings. It needs
 // DescribeConfigs on the cluster.
 func FindSASLListener(ctx context.Context, client Client) (address, security string) {
-	m, err := request[*kmsg.MetadataResponse](ctx, client, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	m, err := listBrokers(ctx, client)
 	if err != nil || len(m.Brokers) == 0 {
 		return "", ""
 	}
 	b := m.Brokers[0]
-	resp, err := client.RequestBroker(ctx, b.NodeID, &kmsg.DescribeConfigsRequest{
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(b.NodeID)}}})
-	if err != nil {
-		return "", ""
-	}
-	settings := map[string]string{}
-	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
-		for _, c := range r.Configs {
-			settings[c.Name] = strings.ReplaceAll(orEmpty(c.Value), " ", "")
-		}
+	settings, _ := ReadSettings(ctx, client, kmsg.ConfigResourceTypeBroker, fmt.Sprint(b.NodeID)) // after an error there is no listener
+	for key, value := range settings {
+		settings[key] = strings.ReplaceAll(value, " ", "")
 	}
 	return chooseSASLListener(settings, b.Host)
 }

@@ -46,7 +46,7 @@ func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange
 	if prefix := ofBroker[deadLetterPrefixKey]; !strings.HasPrefix(topic, prefix) {
 		return nil, reject("its name must begin with %q (%s)", prefix, deadLetterPrefixKey)
 	}
-	ofTopic, topicErr := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, topic, deadLetterEnableKey)
+	ofTopic, topicErr := ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeTopic, topic, deadLetterEnableKey)
 	switch {
 	case errors.Is(topicErr, kerr.InvalidTopicException):
 		return nil, reject("its name is not valid")
@@ -67,28 +67,12 @@ func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange
 }
 
 func (a *Admin) readSettingsOfAnyBroker(ctx context.Context, keys ...string) (map[string]string, error) {
-	resp, err := Request[*kmsg.MetadataResponse](ctx, a, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	resp, err := listBrokers(ctx, a.AsClient())
 	if err != nil {
 		return nil, err
 	}
 	if len(resp.Brokers) == 0 {
 		return nil, kerr.BrokerNotAvailable
 	}
-	return a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(resp.Brokers[0].NodeID)), keys...)
-}
-
-// readSettings returns the effective values of some settings of a resource.
-func (a *Admin) readSettings(ctx context.Context, kind kmsg.ConfigResourceType, name string, keys ...string) (map[string]string, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: keys}}
-	resources, err := a.DescribeConfigs(ctx, req)
-	values := map[string]string{}
-	for _, r := range resources {
-		for _, c := range r.Configs {
-			if c.Value != nil {
-				values[c.Name] = *c.Value
-			}
-		}
-	}
-	return values, err
+	return ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(resp.Brokers[0].NodeID)), keys...)
 }

@@ -2,7 +2,11 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Nodes are the nodes of a cluster, as far as a user may see them.
@@ -30,4 +34,41 @@ func (a *Admin) Nodes(ctx context.Context) (*Nodes, error) {
 		}
 	}
 	return n, nil
+}
+
+// listBrokers returns metadata without topics.
+func listBrokers(ctx context.Context, client Client) (*kmsg.MetadataResponse, error) {
+	return request[*kmsg.MetadataResponse](ctx, client, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+}
+
+func brokerIDsOf(m *kmsg.MetadataResponse) []int32 {
+	return mapSlice(m.Brokers, func(b kmsg.MetadataResponseBroker) int32 { return b.NodeID })
+}
+
+// RemoveVoter removes a node from the metadata quorum.
+func RemoveVoter(ctx context.Context, to kmsg.Requestor, id int32, directory [16]byte) error {
+	resp, err := (&kmsg.RemoveRaftVoterRequest{VoterID: id, VoterDirectoryID: directory}).RequestWith(ctx, to)
+	if err != nil {
+		return wrapError(err, "cannot remove node %d from the metadata quorum", id)
+	}
+	return ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", id)
+}
+
+// UnregisterBroker removes a stopped broker. On ZooKeeper, deletions of topics then no longer wait for it.
+func UnregisterBroker(ctx context.Context, to kmsg.Requestor, id int32) error {
+	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, to)
+	if err != nil {
+		return wrapError(err, "cannot unregister broker %d", id)
+	}
+	return ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", id)
+}
+
+// MoveLogs starts to move replicas of a broker to one of its log directories.
+func (a *Admin) MoveLogs(ctx context.Context, broker int32, dir string, partitions kadm.TopicsSet) error {
+	resp, err := a.AlterBrokerReplicaLogDirs(ctx, broker, kadm.AlterReplicaLogDirsReq{dir: partitions})
+	errs := []error{wrapError(err, "cannot move replicas of broker %d", broker)}
+	for _, r := range resp.Sorted() {
+		errs = append(errs, wrapError(r.Err, "cannot move %s-%d", r.Topic, r.Partition))
+	}
+	return errors.Join(errs...)
 }

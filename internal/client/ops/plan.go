@@ -17,6 +17,8 @@ type Plan struct {
 
 	steps []step
 	basis []string // the facts on which the plan depends, beside its effects and warnings
+	// afterwards, if set, brings the warnings up to date when all effects are done.
+	afterwards func(context.Context, Client)
 }
 
 // Effect is one part of a plan, which can succeed or fail by itself.
@@ -56,6 +58,18 @@ var (
 	ErrUnconfirmed = errors.New("nothing was changed, because the change needs a confirmation")
 	ErrOutdated    = errors.New("nothing was changed, because the preview is out of date")
 )
+
+// NewPlan returns a plan with one step. send returns an error or nil for each effect, in their order.
+func NewPlan(effects []Effect, send func(context.Context, Client) []error) *Plan {
+	p := &Plan{}
+	p.addStep(effects, send)
+	return p
+}
+
+// Append adds the steps and the warnings of another plan.
+func (p *Plan) Append(next *Plan) {
+	p.Warnings, p.steps, p.basis = append(p.Warnings, next.Warnings...), append(p.steps, next.steps...), append(p.basis, next.basis...)
+}
 
 // addStep appends a step. It runs only if all effects of the earlier steps are done.
 func (p *Plan) addStep(effects []Effect, send func(context.Context, Client) []error) {
@@ -123,6 +137,9 @@ func (p *Plan) Execute(ctx context.Context, client Client, confirmation Confirma
 			hasFailed = hasFailed || err != nil
 		}
 	}
+	if p.afterwards != nil && !hasFailed {
+		p.afterwards(ctx, client)
+	}
 	return results, results.Err()
 }
 
@@ -163,17 +180,9 @@ type Result struct {
 // Results has a result for each effect of a plan.
 type Results []Result
 
-// Err joins the errors, and names an error that several effects share only once. It is nil if all effects are done.
+// Err joins the errors. It is nil if all effects are done.
 func (rs Results) Err() error {
-	var errs []error
-	isListed := map[string]bool{}
-	for _, r := range rs {
-		if r.Err != nil && !isListed[r.Err.Error()] {
-			isListed[r.Err.Error()] = true
-			errs = append(errs, r.Err)
-		}
-	}
-	return errors.Join(errs...)
+	return JoinErrors(mapSlice(rs, func(r Result) error { return r.Err }))
 }
 
 // With returns the results that have an outcome.

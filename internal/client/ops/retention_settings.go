@@ -145,7 +145,7 @@ func mergeRetentionChanges(seen []retentionChange, lacksBroker bool) retentionCh
 // readRetentionChanges returns what the edits change in each topic that they concern, and the partitions of these topics.
 // It fails if no broker responds.
 func readRetentionChanges(ctx context.Context, client Client, edits []ConfigEdit) (map[string]retentionChange, []protocol.TopicPartition, error) {
-	if _, isController := client.(*controllerClient); isController {
+	if usesControllers(client) {
 		return nil, nil, errors.New("only brokers know the records: use --bootstrap-server")
 	}
 	ofTopics, ofBrokers := map[string][]ConfigEdit{}, []ConfigEdit{}
@@ -268,19 +268,11 @@ func readChangesAt(ctx context.Context, client Client, broker int32, topics []st
 
 func describeAt(ctx context.Context, client Client, broker int32, kind kmsg.ConfigResourceType, names []string,
 	keys ...string) ([]kmsg.DescribeConfigsResponseResource, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
+	req := ConfigsRequest(kind, names, keys...)
 	req.IncludeSynonyms = true
-	for _, name := range names {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: keys})
-	}
 	resp, err := client.RequestBroker(ctx, broker, req)
 	if err != nil {
 		return nil, err
 	}
 	return resp.(*kmsg.DescribeConfigsResponse).Resources, nil
-}
-
-// FindRetentionLoss calls the package-level [FindRetentionLoss] with the Admin's client and the current time.
-func (a *Admin) FindRetentionLoss(ctx context.Context, edits []ConfigEdit) (RetentionLoss, error) {
-	return FindRetentionLoss(ctx, a.cluster.client, edits, time.Now())
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 // DeletedTopics returns the topics that can be undeleted, by name and then by the time of their deletion. Without names it returns
@@ -101,6 +103,27 @@ func FindUsers(ctx context.Context, client Client, brokers []int32, topics []str
 	return sums, unreported
 }
 
+// disconnectWait is the time in which a broker notices that a client has ended.
+const disconnectWait = 300 * time.Millisecond
+
+// FindSettledUsers is [FindUsers] before a change. A script often stops a client and changes its topic at once, so it asks a
+// second time if a topic seems to be in use. It warns of brokers that do not respond.
+func FindSettledUsers(ctx context.Context, client Client, brokers []int32, topics []string) (map[string]TopicUsers, []Warning) {
+	ctx, cancel := context.WithTimeout(ctx, timeForDetails(ctx))
+	defer cancel()
+	users, unreported := FindUsers(ctx, client, brokers, topics)
+	if len(unreported) == 0 && slices.ContainsFunc(topics, func(name string) bool { return len(users[name].Names()) > 0 }) {
+		_ = pace.Sleep(ctx, disconnectWait) // if the context ends, the next call fails, and the first result stays
+		if again, failed := FindUsers(ctx, client, brokers, topics); len(failed) == 0 {
+			users = again
+		}
+	}
+	if err := unreported.Err(); err != nil && !errors.Is(err, adminapi.ErrNotSupported) {
+		return users, []Warning{notice(WarnUnchecked, "", "not all users of the topics are known: %v", err)}
+	}
+	return users, nil
+}
+
 func addUsers(u adminapi.TopicUsers, other TopicUsers) adminapi.TopicUsers {
 	clients, hasMore := trafficapi.SumTopicClients(append(u.Clients, other.Clients...))
 	u.Clients, u.Groups = clients, slices.Compact(slices.Sorted(slices.Values(append(u.Groups, other.Groups...))))
@@ -160,10 +183,58 @@ func KeptPositions(ctx context.Context, client Client, brokers []int32, id strin
 	return all, unreported
 }
 
-// UndeleteTopic brings a deleted topic back, or says what that would do.
-func (a *Admin) UndeleteTopic(ctx context.Context, in adminapi.TopicUndelete) (adminapi.UndeletePlan, error) {
-	plan, err := adminapi.UndeleteTopic.Call(ctx, a.target, in)
+// UndeleteTopic brings a deleted topic back, or says what that would do; see [PlanUndelete].
+func UndeleteTopic(ctx context.Context, client Client, in adminapi.TopicUndelete) (adminapi.UndeletePlan, error) {
+	plan, err := adminapi.UndeleteTopic.Call(ctx, client, in)
 	return plan, wrapCallError(err, "cannot undelete topic "+in.Name)
+}
+
+// Undeletion is a plan that brings a deleted topic back.
+type Undeletion struct {
+	*Plan
+	adminapi.UndeletePlan     // what comes back; after the execution, what has come back
+	Incomplete            int // how many partitions may lack records
+}
+
+// PlanUndelete plans to bring a deleted topic back. It needs a confirmation if a partition may lack records.
+func PlanUndelete(ctx context.Context, client Client, in adminapi.TopicUndelete) (*Undeletion, error) {
+	p := &Undeletion{Plan: &Plan{}}
+	var err error
+	in.ValidateOnly = true
+	if p.UndeletePlan, err = UndeleteTopic(ctx, client, in); err != nil {
+		return nil, err
+	}
+	for _, partition := range p.Partitions {
+		if !partition.IsComplete {
+			p.Incomplete++
+		}
+	}
+	p.dependOn(in.ID, p.Incomplete)
+	if p.Incomplete > 0 {
+		p.Warnings = append(p.Warnings, risk(WarnLacksRecords, in.Name, "%s of topic %s may lack records, whose offsets new records then get",
+			FormatCount(p.Incomplete, "partition"), in.Name))
+	}
+	if len(p.AbsentBrokers) > 0 {
+		p.Warnings = append(p.Warnings, notice(WarnUnchecked, in.Name, "no response from %s", incident.NameBrokers(p.AbsentBrokers)))
+	}
+	if p.AbortsTransactions {
+		p.Warnings = append(p.Warnings,
+			notice(WarnAbortsTransactions, in.Name, "transactions whose outcome is not known are aborted in this topic, also if their producers commit them"))
+	}
+	// Without a warning, the user has accepted no loss. The broker then rejects the request if files have gone since the plan.
+	in.ValidateOnly, in.AcceptLoss = false, in.AcceptLoss || p.Incomplete > 0
+	p.addEffect(in.Name, "undelete topic "+in.Name, func(ctx context.Context, client Client) error {
+		done, err := UndeleteTopic(ctx, client, in)
+		if err != nil {
+			return err
+		}
+		p.UndeletePlan = done
+		// Each broker catches up before it responds. So a consumer that starts after the undelete finds its position.
+		m, _ := listBrokers(ctx, client)
+		_, _ = FindUsers(ctx, client, brokerIDsOf(orZero(m)), []string{in.Name})
+		return nil
+	})
+	return p, nil
 }
 
 // UndeleteRecords brings the dropped records of a tiered topic back, or says what that would do.

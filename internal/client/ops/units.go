@@ -15,7 +15,8 @@ var configUnits = []struct {
 	unit         time.Duration // 0 if the value is a size in bytes
 }{
 	{".ms", "milliseconds", time.Millisecond}, {".seconds", "seconds", time.Second}, {".minutes", "minutes", time.Minute},
-	{".hours", "hours", time.Hour}, {".bytes", "bytes", 0},
+	{".hours", "hours", time.Hour}, {".bytes", "bytes", 0}, {".buffer.size", "bytes", 0},
+	{".bytes.per.second", "bytes per second", 0}, {".throttled.rate", "bytes per second", 0},
 }
 
 // ConvertToSettingUnit converts a duration such as 1h or a size such as 10MB to a number in the unit of the setting. Any other value
@@ -51,7 +52,7 @@ func ConvertFromSettingUnit(key, value string) string {
 		return value
 	}
 	units := []string{"d", "h", "m", "s"}
-	if strings.HasSuffix(key, ".bytes") {
+	if size, _ := ConvertToSettingUnit(key, "1KB"); size == "1024" {
 		units = []string{"TB", "GB", "MB", "KB"}
 	}
 	for _, unit := range units {
@@ -74,7 +75,7 @@ func DescribeSettingUnit(key string) string {
 		switch {
 		case !strings.HasSuffix(key, u.suffix):
 		case u.unit == 0:
-			return "a number of bytes, or a size such as 512KB, 100MB or 2GB"
+			return "a number of " + u.name + ", or a size such as 512KB, 100MB or 2GB"
 		default:
 			return "a number of " + u.name + ", or a duration such as 30m, 12h, 7d or 2w"
 		}
@@ -108,7 +109,8 @@ func parseDuration(s string) (total time.Duration, ok bool) {
 	return total + d, true
 }
 
-// ParseSize reads a number of bytes with a unit: 10MB, 10MiB, 10Mi and 10m are the same.
+// ParseSize reads a number of bytes with a unit: 10MB, 10MiB, 10Mi and 10m are the same. A fraction of a unit,
+// such as 1.1MB, is rounded to whole bytes.
 func ParseSize(s string) (int64, bool) {
 	i := strings.IndexFunc(s, func(c rune) bool { return (c < '0' || c > '9') && c != '.' })
 	if i <= 0 {
@@ -125,10 +127,10 @@ func ParseSize(s string) (int64, bool) {
 		return 0, false
 	}
 	n *= math.Pow(1024, float64(power))
-	if n >= math.MaxInt64 || n != math.Trunc(n) {
+	if isPartOfAByte := n != math.Trunc(n) && (power == 0 || n < 1); n >= math.MaxInt64 || isPartOfAByte {
 		return 0, false
 	}
-	return int64(n), true
+	return int64(math.Round(n)), true
 }
 
 // WithReadableUnit appends a human-readable form to the numeric value of a setting: 604800000 (7d).

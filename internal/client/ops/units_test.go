@@ -15,6 +15,8 @@ func TestConfigValuesWithUnits(t *testing.T) {
 		{"retention.ms", "0", "0"},
 		{"log.retention.hours", "7d", "168"},
 		{"segment.bytes", "10MB", "10485760"},
+		{"segment.bytes", "1.1MB", "1153434"},
+		{"barnabas.reassignment.bytes.per.second", "1MB", "1048576"},
 		{"segment.bytes", "10 MiB", "10485760"},
 		{"segment.bytes", "10Mi", "10485760"},
 		{"segment.bytes", "1.5g", "1610612736"},
@@ -65,6 +67,7 @@ func TestSettingsAreWrittenWithExactUnits(t *testing.T) {
 		{"retention.ms", "-1", "-1"},
 		{"flush.ms", "9223372036854775807", "9223372036854775807"},
 		{"segment.bytes", "10485760", "10MB"},
+		{"barnabas.reassignment.bytes.per.second", "1048576", "1MB"},
 		{"segment.bytes", "1048588", "1048588"},
 		{"flush.messages", "1024000", "1024000"},
 	} {

@@ -33,7 +33,7 @@ const (
 // sends with every request. Clients with a certificate, and those that need not log in, have no session.
 //
 // To prevent cross-site request forgery, every form carries the value of FormToken in a field named "token". Other sites
-// cannot read that value, and all POST requests without it are rejected.
+// cannot read that value, and all POST requests without it are rejected, but for a logout from a page of this site.
 type Site struct {
 	// Public handles requests from clients that have not logged in. It serves the assets that the login form needs, and the
 	// form itself for any other path. After a failed login, status and problem describe the failure; otherwise they are 0
@@ -122,12 +122,21 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 	}
 	defer end()
 	r = r.WithContext(context.WithValue(r.Context(), siteRequestKey{}, siteRequest{token: token, loggedIn: hasSession, passwords: s.opts.Passwords != nil}))
+	if who == nil && r.Method == http.MethodPost && r.URL.Path != LoginPath && r.URL.Path != LogoutPath {
+		// The session has ended while the user filled in a form. Nothing is done, so the form is neither read nor checked.
+		r.Body = http.NoBody
+		site.Public(w, r, 0, "")
+		return
+	}
 	if f := readForm(w, r, who != nil); f != nil {
 		reject(f)
 		return
 	}
 	if r.Method == http.MethodPost {
-		if !hmac.Equal([]byte(r.PostForm.Get("token")), []byte(token)) {
+		// A tab that is older than the last login has another token. A user who logs out there must not stay logged in. The
+		// browser has named the origin, which checkOriginAndHost has accepted, so no other site has sent this form.
+		isOwnLogout := r.URL.Path == LogoutPath && r.Header.Get("Origin") != ""
+		if !isOwnLogout && !hmac.Equal([]byte(r.PostForm.Get("token")), []byte(token)) {
 			reject(&httpError{status: http.StatusForbidden, message: "the form is out of date: load its page again", retry: false})
 			return
 		}

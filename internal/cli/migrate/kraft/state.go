@@ -92,8 +92,7 @@ func Read(ctx context.Context, cluster *ops.Cluster, client kmsg.Requestor, supp
 }
 
 func (n *Node) readSettings(ctx context.Context, broker kmsg.Requestor, id int32) error {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id)}}
+	req := ops.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(id)})
 	req.IncludeSynonyms = true
 	resp, err := broker.Request(ctx, req)
 	if err != nil {

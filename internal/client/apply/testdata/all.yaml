@@ -28,8 +28,8 @@ acls:
   - {principal: "User:shop.web", preset: producer, topics: [shop.orders], transactionalIds: ["shop.web-*"]}
   - {principal: "User:shop.sum", preset: streams, applicationId: shop.sum, topics: [shop.orders], outputTopics: [shop.sums]}
   - {principal: "User:*", operations: [Write], deny: true, hosts: [10.0.0.1], topics: ["*"]}
-  - {principal: "User:*", operations: [Write], hosts: [10.0.0.1], topics: ["**"]}
-  - {principal: "User:CN=a, O=b: c", operations: [Describe, Alter], literal: true, cluster: true, topics: ["shop.*"]}
+  - {principal: "User:*", operations: [Write], hosts: [10.0.0.1], transactionalIds: ["**"]}
+  - {principal: "User:CN=a, O=b: c", operations: [Describe, Alter], literal: true, cluster: true, groups: ["shop.*"]}
 quotas:
   - {user: shop.billing, limits: {consumer_byte_rate: 10MB, request_percentage: 12.5}}
   - {defaultUser: true, clientId: batch, limits: {producer_byte_rate: 1000}}

@@ -102,7 +102,7 @@ var metadataKinds = []struct {
 	{"DelegationToken:\\S+ create", "token create", nil, false},
 	{"Feature:share.version level=1", "cluster features share.version=1 --execute", nil, false},
 	{"Group:g delete", "group delete g", []string{"/group/delete?id=g"}, false},
-	{"Topic:\\S+ delete", "topic delete t", []string{"/topics/t/delete", "confirm", "t"}, false},
+	{"Topic:\\S+ delete", "topic delete t", []string{"/topics/t/delete", "topic", "t"}, false},
 }
 
 func TestEachChangeOfMetadataHasAnAuditEntry(t *testing.T) {

@@ -118,11 +118,11 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 		{"/quotas/change", []string{"user", "erik", "client-id", "<default>", "remove", "request_percentage"}, "quota list"},
 		{"/topics/t/settings", []string{"set", "retention.ms=7d\nretention.bytes=1GB"}, "config describe topic t"},
 		{"/group/delete?id=-g", nil, "group list"},
-		{"/topics/t/delete", []string{"confirm", "t"}, "topic list"},
+		{"/topics/t/delete", []string{"topic", "t"}, "topic list"},
 	} {
 		state := func(b *brokertest.Broker) string { return run(t, b, "barnabas "+tt.shows) }
 		before := state(byForm)
-		alice.get(tt.path + map[bool]string{true: "&", false: "?"}[strings.Contains(tt.path, "?")] + "confirm=t&partitions=9")
+		alice.get(tt.path + map[bool]string{true: "&", false: "?"}[strings.Contains(tt.path, "?")] + "topic=t&partitions=9")
 		alice.wants(tt.path, 200, `class="command"`)
 		alice.post(tt.path, append(tt.fields, "do", "command")...)
 		command := alice.page
@@ -173,7 +173,7 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 		alice.wants(any[1], 400, "does not specify an ACL")
 	}
 	alice.post("/new-topic", "name", "t")
-	alice.post("/topics/t/delete", "confirm", "other")
+	alice.post("/topics/t/delete", "topic", "other")
 	alice.wants("another name", 200, "This is not the name of the topic")
 }
 
@@ -181,7 +181,8 @@ func TestSettingsThatDropRecordsNeedAConfirmation(t *testing.T) {
 	b := startBroker(t, secured()...)
 	produce(t, asAlice(t, b), &kgo.Record{Topic: "t", Value: []byte("old"), Timestamp: time.Now().Add(-50 * time.Hour)})
 	alice := logIn(t, b, "alice", "secret")
-	const confirmation = `["retention.ms=1d"] []`
+	alice.post("/topics/t/settings", "set", "retention.ms=1d")
+	confirmation := alice.attribute(`name="confirm" value=`)
 	for _, form := range [][]string{
 		{"/topics/t/settings", "set", "retention.ms=1d"},
 		{"/topics/t/settings", "set", "retention.bytes=1"},

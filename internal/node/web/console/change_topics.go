@@ -2,17 +2,17 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// changeTimeoutMs is how long the controller may take for a change.
+// changeTimeoutMs is how long the controller may take for a request.
 const changeTimeoutMs = int32(pageTimeout / 2 / 1e6)
 
 // topicChangeForm returns a form for the topic named in the URL. The user must be allowed to describe the topic.
@@ -36,20 +36,13 @@ func (v *pageRequest) addPartitions() error {
 		"than older records with the same key. Partitions cannot be removed.", ops.FormatCount(len(t.partitions), "partition"))
 	c.Fields = []formField{{Name: "partitions", Label: "New total number of partitions", Value: count, Kind: "text", Required: true}}
 	c.Command = suggest.Command("barnabas topic alter %s -p %s", t.name, cmp.Or(count, "N"))
-	c.run = func() error {
+	c.needs, c.success = deniedError{acl.Alter, acl.Topic(t.name)}, fmt.Sprintf("Topic %s now has %s partitions.", t.name, count)
+	c.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {
 		n, err := strconv.ParseInt(count, 10, 32)
 		if err != nil {
-			return inputError(fmt.Sprintf("%q is not a valid number of partitions", count))
+			return nil, inputError(fmt.Sprintf("%q is not a valid number of partitions", count))
 		}
-		req := withLatestVersion(kmsg.NewPtrCreatePartitionsRequest())
-		req.Topics, req.TimeoutMillis = []kmsg.CreatePartitionsRequestTopic{{Topic: t.name, Count: int32(n)}}, changeTimeoutMs
-		resp, err := sendRequest[*kmsg.CreatePartitionsResponse](v.cluster, anyBroker, req)
-		if err != nil {
-			return err
-		}
-		return singleResultError(resp.Topics, func(r kmsg.CreatePartitionsResponseTopic) error {
-			return responseError(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Topic(t.name))
-		})
+		return ops.PlanPartitions(ctx, client, []ops.Growth{{Topic: t.name, Count: int32(n)}}, false)
 	}
 	return v.serveChange(c)
 }
@@ -59,59 +52,27 @@ func (v *pageRequest) deleteTopic() error {
 	if err != nil {
 		return err
 	}
-	if c.Text, err = v.describeDeletion(t.name); err != nil {
-		return err
-	}
-	c.Destroys, c.done = true, "/topics"
-	c.Fields = []formField{{Name: "confirm", Label: "Name of the topic", Help: "Type it to confirm.", Kind: "text", Required: true}}
+	c.Text, c.success = "All records of "+t.name+" are deleted.", "Deleted topic "+t.name+"."
+	c.Destroys, c.done, c.isPreviewed, c.needs = true, "/topics", true, deniedError{acl.Delete, acl.Topic(t.name)}
+	c.Fields = []formField{{Name: "topic", Label: "Name of the topic", Value: v.r.PostFormValue("topic"),
+		Help: "Type it to confirm.", Kind: "text", Required: true}}
 	c.Command = suggest.Command("barnabas topic delete %s", t.name)
-	c.run = func() error {
-		if v.trimmedFormValue("confirm") != t.name {
-			return inputError("this is not the name of the topic")
-		}
-		req := kmsg.NewPtrDeleteTopicsRequest()
-		req.Version, req.TopicNames, req.TimeoutMillis = 5, []string{t.name}, changeTimeoutMs
-		resp, err := sendRequest[*kmsg.DeleteTopicsResponse](v.cluster, anyBroker, req)
+	c.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {
+		plan, err := ops.PlanTopicDeletion(ctx, client, []string{t.name})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		return singleResultError(resp.Topics, func(r kmsg.DeleteTopicsResponseTopic) error {
-			return responseError(r.ErrorCode, r.ErrorMessage, acl.Delete, acl.Topic(t.name))
-		})
+		if u, isKnown := plan.Users[t.name]; isKnown {
+			c.Text += " The topic " + u.Prospect() + "."
+			c.success += " It " + u.Prospect() + "."
+			if u.KeptMs > 0 && v.who.MayQuietly(acl.Describe, acl.Cluster()) {
+				c.done = deletedTopicsPath
+			}
+		}
+		if v.isPost() && strings.TrimSpace(c.Fields[0].Value) != t.name {
+			return plan.Plan, inputError("this is not the name of the topic")
+		}
+		return plan.Plan, nil
 	}
 	return v.serveChange(c)
-}
-
-func (v *pageRequest) deleteGroup() error {
-	id := v.r.URL.Query().Get("id")
-	p, err := v.groupPage(id)
-	if err != nil {
-		return err
-	}
-	query := "?" + queryOf("id", id)
-	return v.serveChange(&changeForm{Title: "Delete the group", Button: "Delete the group", Section: "groups", Back: "/group" + query, BackText: id,
-		Action: "/group/delete" + query, Destroys: true, done: "/groups", Command: suggest.Command("barnabas group delete %s", id),
-		Text: fmt.Sprintf("The committed offsets of %s are deleted. Its consumers then begin where their auto.offset.reset says. This cannot be undone.", id),
-		run: func() error {
-			req := withLatestVersion(kmsg.NewPtrDeleteGroupsRequest())
-			req.Groups = []string{id}
-			resp, err := sendRequest[*kmsg.DeleteGroupsResponse](v.cluster, p.Coordinator, req)
-			if err != nil {
-				return err
-			}
-			return singleResultError(resp.Groups, func(r kmsg.DeleteGroupsResponseGroup) error {
-				if protocol.ErrorCode(r.ErrorCode) == protocol.ErrNonEmptyGroup {
-					return inputError("the group has members: stop its consumers, then delete it")
-				}
-				return responseError(r.ErrorCode, nil, acl.Delete, acl.Group(id))
-			})
-		}})
-}
-
-// singleResultError checks that a response contains exactly one result, and returns that result's error.
-func singleResultError[R any](results []R, errorOf func(R) error) error {
-	if len(results) != 1 {
-		return fmt.Errorf("the broker returned %d results for one change", len(results))
-	}
-	return errorOf(results[0])
 }

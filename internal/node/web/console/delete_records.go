@@ -1,8 +1,8 @@
 package console
 
 import (
-	"encoding/hex"
-	"fmt"
+	"cmp"
+	"context"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -12,8 +12,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // deleteRecords deletes the records that its plan has shown. Newer ones stay, and so do those of a new topic with the same name.
@@ -25,66 +23,49 @@ func (v *pageRequest) deleteRecords() error {
 	if t.internal {
 		return inputError("the records of an internal topic cannot be deleted")
 	}
-	kept := map[protocol.TopicPartition]metadata.OffsetRange{}
-	identity := ""
-	err = v.walkTopics([]string{t.name}, func(described *kmsg.DescribeTopicPartitionsResponseTopic) {
-		identity = hex.EncodeToString(described.TopicID[:])
-		for _, p := range described.Partitions {
+	c.Text, c.Destroys, c.needs = "The topic has no records.", true, deniedError{acl.Delete, acl.Topic(t.name)}
+	c.isPreviewed, c.success, c.nothingDone = true, "Deleted the records of topic "+t.name+".", "nothing was deleted"
+	c.Command = suggest.Command("barnabas topic delete-records %s --all --execute", t.name)
+	c.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {
+		_, shown, _ := strings.Cut(v.r.PostFormValue("confirm"), " ")
+		if ranges, err := search.ParseRanges(shown); err == nil && len(ranges) > 0 {
+			plan, err := planRangeDeletion(ctx, client, t.name, ranges)
+			c.input = shown
+			if err == nil && v.r.PostFormValue("confirm") == string(plan.Fingerprint())+" "+shown {
+				return plan, nil
+			}
+		}
+		// Nothing is confirmed, or the confirmation was for another topic. The page shows all records that there are now.
+		kept := map[protocol.TopicPartition]metadata.OffsetRange{}
+		for _, p := range t.partitions {
 			kept[protocol.TopicPartition{Topic: t.name, Partition: p.Partition}] = metadata.OffsetRange{}
 		}
-	})
-	if err != nil {
-		return err
-	}
-	dropped, err := ops.FindDropped(v.ctx, v.newOpsClient(), kept)
-	if err != nil {
-		return err
-	}
-	var ranges []records.Range
-	for _, d := range dropped {
-		ranges = append(ranges, records.Range{Topic: t.name, Partition: d.Partition, Start: d.From, End: d.To})
-	}
-	c.Text, c.Destroys = "The topic has no records.", true
-	if len(dropped) > 0 {
-		c.Text = "The topic, its settings and newer records stay. The console cannot undo this."
-		c.Loss = newLossPreview(ops.RetentionLoss{Dropped: dropped}, identity+" "+search.FormatRanges(ranges))
-	}
-	c.Command = suggest.Command("barnabas topic delete-records %s --all --execute", t.name)
-	c.run = func() error {
-		of, plan, _ := strings.Cut(v.r.PostFormValue("confirm"), " ")
-		confirmed, err := search.ParseRanges(plan)
-		if err != nil || of != identity {
-			return inputError("nothing was deleted: check the records below, and confirm")
+		dropped, err := ops.FindDropped(ctx, client, kept)
+		if len(dropped) == 0 {
+			if v.isPost() {
+				err = cmp.Or(err, error(inputError("nothing was deleted, because the topic has no records")))
+			}
+			return nil, err
 		}
-		return v.deleteRanges(t, confirmed)
+		var ranges []records.Range
+		for _, d := range dropped {
+			ranges = append(ranges, records.Range{Topic: t.name, Partition: d.Partition, Start: d.From, End: d.To})
+		}
+		c.Text = "The topic, its settings and newer records stay. The console cannot undo this."
+		c.Loss, c.input = newLossPreview(ops.RetentionLoss{Dropped: dropped}), search.FormatRanges(ranges)
+		return planRangeDeletion(ctx, client, t.name, ranges)
 	}
 	return v.serveChange(c)
 }
 
-func (v *pageRequest) deleteRanges(t *topicMetadata, ranges []records.Range) error {
-	requests := map[int32]*kmsg.DeleteRecordsRequest{}
+func planRangeDeletion(ctx context.Context, client ops.Client, topic string, ranges []records.Range) (*ops.Plan, error) {
+	before := map[int32]int64{}
 	for _, r := range ranges {
-		leader, err := t.leader(r.Partition)
-		if err != nil {
-			return err
-		}
-		if requests[leader] == nil {
-			requests[leader] = &kmsg.DeleteRecordsRequest{Version: 2, TimeoutMillis: changeTimeoutMs, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: t.name}}}
-		}
-		topic := &requests[leader].Topics[0]
-		topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: r.Partition, Offset: r.End})
+		before[r.Partition] = r.End
 	}
-	return requestBrokersConcurrently(v.cluster, requests, func(_ int32, resp *kmsg.DeleteRecordsResponse) error {
-		return singleResultError(resp.Topics, func(topic kmsg.DeleteRecordsResponseTopic) error {
-			for _, p := range topic.Partitions {
-				if p.ErrorCode == kerr.PolicyViolation.Code {
-					return inputError("the topic does not allow this: it is only compacted, a mirror, or protected")
-				}
-				if err := responseError(p.ErrorCode, nil, acl.Delete, acl.Topic(t.name)); err != nil {
-					return fmt.Errorf("partition %d: %w", p.Partition, err)
-				}
-			}
-			return nil
-		})
-	})
+	plan, err := ops.PlanRecordDeletion(ctx, client, topic, before)
+	if err != nil {
+		return nil, err
+	}
+	return plan.Plan, nil
 }

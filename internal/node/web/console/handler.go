@@ -22,8 +22,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/node/web"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -73,7 +75,7 @@ func NewHandler(o Options) *Handler {
 		digest.Write(content)
 	}
 	h.version = hex.EncodeToString(digest.Sum(nil)[:6])
-	layout := template.Must(template.New("layout.html").Funcs(functions).ParseFS(files, "pages/layout.html"))
+	layout := template.Must(template.New("layout.html").Funcs(functions).Funcs(formFunctions).ParseFS(files, "pages/layout.html"))
 	pages, _ := fs.Glob(files, "pages/*.html")
 	for _, name := range pages {
 		if name != "pages/layout.html" {
@@ -132,6 +134,7 @@ func pageRoutes() map[string]func(*pageRequest) error {
 		"/topics/{topic}/settings":   (*pageRequest).topicSettings,
 		"/topics/{topic}/partitions": (*pageRequest).addPartitions,
 		"/topics/{topic}/delete":     (*pageRequest).deleteTopic,
+		"/undelete-topic":            (*pageRequest).undeleteTopic,
 		"/schemas/register":          (*pageRequest).registerSchema,
 		"/quotas/change":             (*pageRequest).changeQuotas,
 		"/group/delete":              (*pageRequest).serveGroupDeletion,
@@ -165,10 +168,23 @@ func (h *Handler) servePublic(w http.ResponseWriter, r *http.Request, status int
 			status = http.StatusOK
 		} else if r.Method == http.MethodGet {
 			next = r.URL.RequestURI()
+		} else if r.Method == http.MethodPost {
+			next, problem = h.pageBehind(r), "your session has ended, and nothing was changed: log in, and send the form again"
 		}
 	}
 	h.render(w, r, status, "login", "Log in", "", map[string]any{"Problem": toSentence(problem), "Next": next, "User": r.PostFormValue("user"),
 		"Provider": h.provider, "Passwords": web.TakesPasswords(r) || !h.provider})
+}
+
+// pageBehind returns the page that has the form of a POST. That is the same URL, unless it takes only POST.
+func (h *Handler) pageBehind(r *http.Request) string {
+	if _, pattern := h.routes.Handler(&http.Request{Method: http.MethodGet, URL: r.URL}); pattern != "/" || r.URL.Path == web.LoginPath {
+		return r.URL.RequestURI()
+	}
+	if from, err := url.Parse(r.Referer()); err == nil && from.Host == r.Host {
+		return from.RequestURI()
+	}
+	return "/"
 }
 
 // Reject responds with an error page.
@@ -200,8 +216,13 @@ type page struct {
 	Node     int32
 	Body     any
 
-	QuorumLost bool     // the metadata behind the page may be old
-	Success    []string // what the last form has changed; see [pageRequest.succeed]
+	QuorumLost bool // the metadata behind the page may be old
+	May        permitted
+	// PostedFrom is set if the page is the response to a form. It takes the place of the POST in the browser's history.
+	PostedFrom string
+	// IsInterruption is true for a page that keeps a user from sending a form, such as the login; see forms.js.
+	IsInterruption bool
+	Success        []string // what the last form has changed; see [pageRequest.succeed]
 }
 
 func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, name, title, section string, body any) {
@@ -210,8 +231,12 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, nam
 	if who := web.MayCall(r); who != nil {
 		p.User = who.Principal.String()
 		p.QuorumLost = h.options.IsQuorumLost()
-		p.Success = takeSuccess(w, r)
+		p.Success, p.May = takeSuccess(w, r), permittedTo(who)
 	}
+	if r.Method == http.MethodPost {
+		p.PostedFrom = h.pageBehind(r)
+	}
+	p.IsInterruption = name == "login" || name == "error"
 	var b bytes.Buffer
 	if err := h.pages[name].Execute(&b, &p); err != nil {
 		h.options.Logger.Error("cannot render a console page", "page", name, "err", err)
@@ -301,12 +326,12 @@ func (v *pageRequest) explainError(err error) (int, displayedError) {
 	var denied *deniedError
 	var input inputError
 	var code protocol.ErrorCode
-	f := displayedError{Text: toSentence(incident.Reason(err))}
+	f := displayedError{Text: toSentence(withoutCodes(incident.Reason(err), err))}
 	switch {
 	case errors.As(err, &denied):
 		f = v.describeMissingPermission(denied)
 		return http.StatusForbidden, f
-	case errors.As(err, &input):
+	case errors.As(err, &input), ops.OutcomeOf(err) == ops.NotDone && !errors.As(err, new(*kerr.Error)):
 		return http.StatusBadRequest, f
 	case errors.Is(err, context.DeadlineExceeded):
 		f.Text = "The brokers did not respond in time. The overview shows whether they are running."
@@ -316,7 +341,7 @@ func (v *pageRequest) explainError(err error) (int, displayedError) {
 		return http.StatusNotFound, f
 	case registryStatus(err)/100 == 4:
 		return registryStatus(err), f
-	case errors.As(err, &code):
+	case errors.As(err, &code), errors.As(err, new(*kerr.Error)):
 		return http.StatusConflict, f
 	}
 	v.h.options.Logger.Warn("a page of the console failed", "path", v.r.URL.Path, "principal", v.who.Principal.String(), "err", err)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -50,7 +51,7 @@ func (c *opsClient) RequestBroker(_ context.Context, id int32, req kmsg.Request)
 	return sendRequest[kmsg.Response](c.cluster, id, req)
 }
 
-// RequestSharded implements ops.Client for the requests about groups, offsets and sizes.
+// RequestSharded implements ops.Client for the requests about groups, offsets, settings and sizes.
 func (c *opsClient) RequestSharded(ctx context.Context, req kmsg.Request) []kgo.ResponseShard {
 	shards, err := c.split(req)
 	if err != nil {
@@ -74,6 +75,12 @@ func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
 	switch req := req.(type) {
 	case *kmsg.ListOffsetsRequest:
 		return c.splitByLeader(req)
+	case *kmsg.DeleteRecordsRequest:
+		return c.splitDeletion(req)
+	case *kmsg.DescribeConfigsRequest:
+		return forOwnerOfSettings(req, req.Resources[0].ResourceType, req.Resources[0].ResourceName), nil
+	case *kmsg.IncrementalAlterConfigsRequest:
+		return forOwnerOfSettings(req, req.Resources[0].ResourceType, req.Resources[0].ResourceName), nil
 	case *kmsg.DescribeLogDirsRequest:
 		return c.splitByBroker(func() kmsg.Request { return new(*req) })
 	case *kmsg.ListGroupsRequest:
@@ -99,6 +106,37 @@ func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
 			})
 	}
 	return nil, fmt.Errorf("the console cannot split a %s request among brokers", kmsg.NameForKey(req.Key()))
+}
+
+// forOwnerOfSettings sends a request about the settings of one broker to that broker. The console names no second broker in it.
+func forOwnerOfSettings(req kmsg.Request, kind kmsg.ConfigResourceType, name string) []kgo.ResponseShard {
+	id, err := strconv.ParseInt(name, 10, 32)
+	if err != nil || kind != kmsg.ConfigResourceTypeBroker {
+		id = anyBroker
+	}
+	return []kgo.ResponseShard{{Meta: kgo.BrokerMetadata{NodeID: int32(id)}, Req: req}}
+}
+
+// splitDeletion makes one request for each leader of the one topic in a request.
+func (c *opsClient) splitDeletion(req *kmsg.DeleteRecordsRequest) (shards []kgo.ResponseShard, _ error) {
+	t, err := c.cluster.topic(req.Topics[0].Topic)
+	if err != nil {
+		return nil, err
+	}
+	byLeader := map[int32][]kmsg.DeleteRecordsRequestTopicPartition{}
+	for _, p := range req.Topics[0].Partitions {
+		leader, err := t.leader(p.Partition)
+		if err != nil {
+			return nil, err
+		}
+		byLeader[leader] = append(byLeader[leader], p)
+	}
+	for leader, partitions := range byLeader {
+		part := *req
+		part.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: t.name, Partitions: partitions}}
+		shards = append(shards, kgo.ResponseShard{Meta: kgo.BrokerMetadata{NodeID: leader}, Req: &part})
+	}
+	return shards, nil
 }
 
 // splitByBroker makes one request for each live broker.
@@ -202,6 +240,17 @@ func (t *topicMetadata) leader(partition int32) (int32, error) {
 		return -1, errNoLeader
 	}
 	return t.partitions[i].Leader, nil
+}
+
+// opsError converts the first rejection among the errors of package ops into the errors that pages explain. op on the resource is
+// the permission that the request needs.
+func opsError(err error, op acl.Operation, resource acl.Resource) error {
+	if failed, isOurs := errors.AsType[*ops.Error](err); isOurs {
+		if code, isRejected := errors.AsType[*kerr.Error](failed); isRejected {
+			return responseError(code.Code, &failed.Message, op, resource)
+		}
+	}
+	return err
 }
 
 // groupError converts the first error of an operation of package ops on a group into the errors that pages explain. For an

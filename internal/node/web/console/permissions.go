@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 )
 
@@ -50,4 +51,27 @@ func explainCommand(a acl.Action) suggest.Line {
 		words = append(words, "--member-of", group)
 	}
 	return suggest.Command("barnabas acl explain %s %s %s %s", a.Principal, a.Operation.Name(), resource, words)
+}
+
+// permitted says which entries of the menu and which buttons a user can use. The brokers still check each request.
+type permitted struct {
+	Menu                                         []string
+	SeeCluster, NewTopics, Administer, SetQuotas bool
+}
+
+func permittedTo(who *request.Caller) permitted {
+	describe, describeConfigs := who.MayQuietly(acl.Describe, acl.Cluster()), who.MayQuietly(acl.DescribeConfigs, acl.Cluster())
+	p := permitted{SeeCluster: describe, Administer: who.MayQuietly(acl.Alter, acl.Cluster()), SetQuotas: who.MayQuietly(acl.AlterConfigs, acl.Cluster())}
+	p.NewTopics = who.MayQuietly(acl.Create, acl.Cluster()) || who.Context.Access.AuthorizeAny(who.Principal, who.Host, acl.Create, acl.TopicResource).Allowed
+	for _, entry := range []struct {
+		section  string
+		isUsable bool
+	}{{"overview", true}, {"topics", true}, {"groups", true}, {"clients", describe}, {"schemas", true}, {"brokers", true}, {"reassignments", describe},
+		{"mirrors", describeConfigs}, {"security", describe}, {"quotas", describeConfigs}, {"tenants", describe && describeConfigs},
+		{"keys", p.Administer && describeConfigs}} {
+		if entry.isUsable {
+			p.Menu = append(p.Menu, entry.section)
+		}
+	}
+	return p
 }

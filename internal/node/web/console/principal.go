@@ -4,10 +4,9 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -55,7 +54,7 @@ func (v *pageRequest) principalPage() error {
 			p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 		}
 		if err = v.checkQuietly(acl.DescribeConfigs, acl.Cluster()); err == nil {
-			p.Quotas, err = v.quotas(kmsg.DescribeClientQuotasRequestComponent{EntityType: "user", MatchType: kmsg.QuotasMatchTypeExact, Match: &p.User})
+			p.Quotas, err = v.quotas(ops.QuotaEntity{"user": &p.User})
 		}
 		if err != nil {
 			p.Hidden = append(p.Hidden, *v.toDisplayedError(err))

@@ -1,13 +1,14 @@
 package console
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -17,14 +18,11 @@ const (
 	defaultEntity = "<default>"
 )
 
-// quotaEntityTypes are the types of entities that have quotas. The protocol, the flags and the form use the same names.
-var quotaEntityTypes = [...]string{"user", "client-id", "ip"}
-
 // quotaRow has the quotas of one entity.
 type quotaRow struct {
-	Names  [len(quotaEntityTypes)]string // by type; empty if the entity has no such part
-	Values []string                      // key=value, sorted
-	Link   string                        // the form that changes them; empty if the form cannot name the entity
+	Names  [len(ops.QuotaEntityTypes)]string // by type; empty if the entity has no such part
+	Values []string                          // key=value, sorted
+	Link   string                            // the form that changes them; empty if the form cannot name the entity
 }
 
 // quotasPage lists quotas.
@@ -35,7 +33,7 @@ type quotasPage struct {
 }
 
 func (v *pageRequest) quotasPage() error {
-	all, err := v.quotas()
+	all, err := v.quotas(nil)
 	if err != nil {
 		return err
 	}
@@ -48,60 +46,51 @@ func (v *pageRequest) quotasPage() error {
 }
 
 // quotas returns the quotas of the entities that have the components of a filter, sorted by entity.
-func (v *pageRequest) quotas(filter ...kmsg.DescribeClientQuotasRequestComponent) (all []quotaRow, err error) {
-	req := withLatestVersion(kmsg.NewPtrDescribeClientQuotasRequest())
-	req.Components = filter
-	resp, err := sendRequest[*kmsg.DescribeClientQuotasResponse](v.cluster, anyBroker, req)
-	if err == nil {
-		err = responseError(resp.ErrorCode, resp.ErrorMessage, acl.DescribeConfigs, acl.Cluster())
-	}
-	if err != nil {
-		return nil, err
-	}
-	for i := range resp.Entries {
-		all = append(all, quotaRowOf(&resp.Entries[i]))
+func (v *pageRequest) quotas(filter ops.QuotaEntity) (all []quotaRow, _ error) {
+	found, err := ops.QuotasOf(v.ctx, v.newOpsClient(), filter, false)
+	mayChange := v.who.MayQuietly(acl.AlterConfigs, acl.Cluster())
+	for _, q := range found {
+		all = append(all, quotaRowOf(q, mayChange))
 	}
 	slices.SortFunc(all, func(a, b quotaRow) int { return slices.Compare(a.Names[:], b.Names[:]) })
-	return all, nil
+	return all, opsError(err, acl.DescribeConfigs, acl.Cluster())
 }
 
-func quotaRowOf(entry *kmsg.DescribeClientQuotasResponseEntry) (row quotaRow) {
+func quotaRowOf(q ops.EntityQuotas, mayChange bool) (row quotaRow) {
 	var query []string
 	ambiguous := false // the form would take a name for that of another entity
-	for _, part := range entry.Entity {
-		name := defaultEntity
-		if part.Name != nil {
-			name = *part.Name
-			ambiguous = ambiguous || name == defaultEntity || name == "" || name != strings.TrimSpace(name) || name != escapeUnprintable(name)
-		}
-		if i := slices.Index(quotaEntityTypes[:], part.Type); i >= 0 {
+	for i, kind := range ops.QuotaEntityTypes {
+		if part, has := q.Entity[kind]; part != nil {
+			name := *part
 			row.Names[i] = name
+			ambiguous = ambiguous || name == defaultEntity || name == "" || name != strings.TrimSpace(name) || name != escapeUnprintable(name)
+		} else if has {
+			row.Names[i] = defaultEntity
 		}
-		query = append(query, part.Type, name)
+		query = append(query, kind, row.Names[i])
 	}
-	if !ambiguous {
+	if mayChange && !ambiguous {
 		row.Link = "/quotas/change?" + queryOf(query...)
 	}
-	for _, q := range entry.Values {
-		row.Values = append(row.Values, q.Key+"="+ops.FormatQuotaValue(q.Key, q.Value))
+	for _, key := range slices.Sorted(maps.Keys(q.Values)) {
+		row.Values = append(row.Values, key+"="+ops.FormatQuotaValue(key, q.Values[key]))
 	}
-	slices.Sort(row.Values)
 	return row
 }
 
 func (v *pageRequest) changeQuotas() error {
 	c := &changeForm{Title: "Change quotas", Button: "Change quotas", Section: "quotas", Back: "/quotas", BackText: "Quotas", Action: "/quotas/change",
 		Text: "Name a user, a client id, both, or an address. " + defaultEntity + " stands for each one that has no quota of its own."}
-	var entity []kmsg.AlterClientQuotasRequestEntryEntity
+	entity := ops.QuotaEntity{}
 	var flags []string
-	for i, kind := range quotaEntityTypes {
+	for i, kind := range ops.QuotaEntityTypes {
 		name := v.trimmedFormValue(kind)
 		c.Fields = append(c.Fields, formField{Name: kind, Label: [...]string{"User", "Client id", "Address"}[i], Value: name, Kind: "text"})
 		if name == defaultEntity {
-			entity = append(entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind})
+			entity[kind] = nil
 			flags = append(flags, "--default-"+kind)
 		} else if name != "" {
-			entity = append(entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: &name})
+			entity[kind] = &name
 			flags = append(flags, "--"+kind, name)
 		}
 	}
@@ -122,36 +111,31 @@ func (v *pageRequest) changeQuotas() error {
 	if len(commands) == 0 {
 		c.Command = suggest.Command("barnabas quota set KEY=VALUE %s", suggest.Options(flags))
 	}
-	c.run = func() error { return v.alterQuotas(entity, set, remove) }
+	c.needs, c.success = deniedError{acl.AlterConfigs, acl.Cluster()}, "Changed the quotas of "+entity.String()+"."
+	c.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {
+		return planQuotas(ctx, client, entity, set, remove)
+	}
 	return v.serveChange(c)
 }
 
-func (v *pageRequest) alterQuotas(entity []kmsg.AlterClientQuotasRequestEntryEntity, set, remove []string) error {
+func planQuotas(ctx context.Context, client ops.Client, entity ops.QuotaEntity, set, remove []string) (*ops.Plan, error) {
 	if len(entity) == 0 || len(set)+len(remove) == 0 {
-		return inputError("the form needs a user, a client id or an address, and a quota to set or to remove")
+		return nil, inputError("the form needs a user, a client id or an address, and a quota to set or to remove")
 	}
-	entry := kmsg.AlterClientQuotasRequestEntry{Entity: entity}
+	edit := ops.QuotaEdit{Entity: entity}
 	for _, line := range set {
 		key, text, err := parseSettingLine(line)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		value, err := ops.ParseQuotaValue(key, *text)
 		if err != nil {
-			return inputError("cannot set " + err.Error())
+			return nil, inputError("cannot set " + err.Error())
 		}
-		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: key, Value: value})
+		edit.Changes = append(edit.Changes, ops.QuotaChange{Key: key, Value: value})
 	}
 	for _, key := range remove {
-		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: key, Remove: true})
+		edit.Changes = append(edit.Changes, ops.QuotaChange{Key: key, Remove: true})
 	}
-	req := withLatestVersion(kmsg.NewPtrAlterClientQuotasRequest())
-	req.Entries = append(req.Entries, entry)
-	resp, err := sendRequest[*kmsg.AlterClientQuotasResponse](v.cluster, anyBroker, req)
-	if err != nil {
-		return err
-	}
-	return singleResultError(resp.Entries, func(r kmsg.AlterClientQuotasResponseEntry) error {
-		return responseError(r.ErrorCode, r.ErrorMessage, acl.AlterConfigs, acl.Cluster())
-	})
+	return ops.PlanQuotas(ctx, client, edit)
 }

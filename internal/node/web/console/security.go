@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -9,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // aclsOnPage is the number of ACLs that a page lists.
@@ -58,6 +59,12 @@ type aclGroup []aclRow
 
 // First returns one of the ACLs, for the fields that they have in common.
 func (g aclGroup) First() *aclRow { return &g[0] }
+
+// aclTable is the data of the template "acls".
+type aclTable struct {
+	Rows      []aclGroup
+	MayDelete bool
+}
 
 // groupACLs joins ACLs into rows, in the order of each row's first ACL.
 func groupACLs(all []aclRow) (groups []aclGroup) {
@@ -115,52 +122,27 @@ func (v *pageRequest) checkDeniedNames(rows []aclRow) (warnings []string) {
 	return warnings
 }
 
-// users returns the users with SCRAM credentials.
-func (v *pageRequest) users() (all []userRow, err error) {
-	resp, err := sendRequest[*kmsg.DescribeUserSCRAMCredentialsResponse](v.cluster, anyBroker, withLatestVersion(kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()))
-	if err == nil {
-		err = responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
-	}
-	if err != nil {
-		return nil, err
-	}
-	for _, u := range resp.Results {
-		var mechanisms []string
-		for _, c := range u.CredentialInfos {
-			if c.Mechanism > 0 && int(c.Mechanism) < len(scramMechanisms) {
-				mechanisms = append(mechanisms, scramMechanisms[c.Mechanism])
-			}
+// users returns those of the named users that have SCRAM credentials, or all of them.
+func (v *pageRequest) users(names ...string) (all []userRow, _ error) {
+	credentials, err := ops.ScramUsers(v.ctx, v.newOpsClient(), names...)
+	for _, c := range credentials {
+		if len(all) == 0 || all[len(all)-1].Name != c.User {
+			all = append(all, userRow{Name: c.User})
 		}
-		all = append(all, userRow{u.User, mechanisms})
+		all[len(all)-1].Mechanisms = append(all[len(all)-1].Mechanisms, c.Mechanism)
 	}
-	slices.SortFunc(all, func(a, b userRow) int { return strings.Compare(a.Name, b.Name) })
-	return all, nil
+	return all, opsError(err, acl.Describe, acl.Cluster())
 }
 
-// acls returns the ACLs of the resources and the principal that a filter selects.
-func (v *pageRequest) acls(f acl.Filter) (all []aclRow, err error) {
-	req := withLatestVersion(kmsg.NewPtrDescribeACLsRequest())
-	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(f.ResourceType), f.ResourceName, kmsg.ACLResourcePatternType(f.PatternType)
-	req.Principal = f.Principal
-	req.Operation, req.PermissionType = kmsg.ACLOperation(acl.AnyOperation), kmsg.ACLPermissionType(acl.AnyPermission)
-	resp, err := sendRequest[*kmsg.DescribeACLsResponse](v.cluster, anyBroker, req)
-	if err == nil {
-		err = responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
+// acls returns the ACLs of the resources and the principal that a filter selects, sorted by principal.
+func (v *pageRequest) acls(f acl.Filter) (all []aclRow, _ error) {
+	f.Operation, f.Permission = acl.AnyOperation, acl.AnyPermission
+	bindings, err := ops.DescribeACLs(v.ctx, v.newOpsClient(), &f)
+	for _, b := range bindings {
+		all = append(all, aclRow{b})
 	}
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Resources {
-		for _, a := range r.ACLs {
-			b := acl.Binding{ResourceType: acl.ResourceType(r.ResourceType), ResourceName: r.ResourceName, PatternType: acl.PatternType(r.ResourcePatternType),
-				Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.PermissionType)}
-			all = append(all, aclRow{b})
-		}
-	}
-	slices.SortFunc(all, func(a, b aclRow) int {
-		return cmp.Or(strings.Compare(a.Principal, b.Principal), a.Binding.Compare(&b.Binding))
-	})
-	return all, nil
+	slices.SortStableFunc(all, func(a, b aclRow) int { return strings.Compare(a.Principal, b.Principal) })
+	return all, opsError(err, acl.Describe, acl.Cluster())
 }
 
 // formTypes are the types of resources that forms offer.
@@ -187,6 +169,7 @@ type addACLPage struct {
 	Operations                             []string
 	Types                                  []string
 	Failure                                *displayedError
+	plannedChange
 }
 
 func (v *pageRequest) readAddACLForm() (*addACLPage, []acl.Binding) {
@@ -263,35 +246,15 @@ func (v *pageRequest) submitAddACLForm() error {
 	if v.serveCommandIfRequested(p.Command) {
 		return nil
 	}
-	err := p.check()
-	if err == nil {
-		err = v.createACLs(all)
+	p.needs, p.success = deniedError{acl.Alter, acl.Cluster()}, "Created "+ops.FormatCount(len(all), "ACL")+" for "+p.Principal+"."
+	p.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {
+		if err := p.check(); err != nil {
+			return nil, err
+		}
+		return ops.PlanACLCreation(ctx, client, all)
 	}
-	if err != nil {
-		p.Failure = v.toDisplayedError(err)
+	if p.Failure = v.toDisplayedError(v.runPlan(&p.plannedChange)); p.Failure != nil {
 		return v.showPage("allow", "Allow", "security", p)
 	}
-	return v.seeOther("/security", "find", p.Principal)
-}
-
-func (v *pageRequest) createACLs(all []acl.Binding) error {
-	req := withLatestVersion(kmsg.NewPtrCreateACLsRequest())
-	for _, b := range all {
-		if err := b.Validate(); err != nil {
-			return err
-		}
-		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{ResourceType: kmsg.ACLResourceType(b.ResourceType), ResourceName: b.ResourceName,
-			ResourcePatternType: kmsg.ACLResourcePatternType(b.PatternType), Principal: b.Principal, Host: b.Host,
-			Operation: kmsg.ACLOperation(b.Operation), PermissionType: kmsg.ACLPermissionType(b.Permission)})
-	}
-	resp, err := sendRequest[*kmsg.CreateACLsResponse](v.cluster, anyBroker, req)
-	if err != nil {
-		return err
-	}
-	for _, r := range resp.Results {
-		if err := responseError(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster()); err != nil {
-			return err
-		}
-	}
-	return nil
+	return v.succeed(p.successMessage(), "/security", "find", p.Principal)
 }

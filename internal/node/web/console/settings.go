@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -15,15 +16,14 @@ import (
 
 // configResource identifies a resource that has settings: a topic, a broker, or all brokers.
 type configResource struct {
-	kind   kmsg.ConfigResourceType
-	name   string
-	broker int32             // the broker to send the requests to
-	own    kmsg.ConfigSource // the config source of settings made on this very resource
-	guard  acl.Resource
+	kind  kmsg.ConfigResourceType
+	name  string
+	own   kmsg.ConfigSource // the config source of settings made on this very resource
+	guard acl.Resource
 }
 
 func topicConfigResource(name string) configResource {
-	return configResource{kind: kmsg.ConfigResourceTypeTopic, name: name, broker: anyBroker, own: kmsg.ConfigSourceDynamicTopicConfig, guard: acl.Topic(name)}
+	return configResource{kind: kmsg.ConfigResourceTypeTopic, name: name, own: kmsg.ConfigSourceDynamicTopicConfig, guard: acl.Topic(name)}
 }
 
 type settingRow struct {
@@ -45,16 +45,11 @@ var sources = map[kmsg.ConfigSource]string{
 // settings returns the settings of a resource. Those with default values are included only if all is true. Settings made on
 // the resource itself come first.
 func (v *pageRequest) settings(of configResource, all bool) (rows []settingRow, err error) {
-	req := withLatestVersion(kmsg.NewPtrDescribeConfigsRequest())
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: of.kind, ResourceName: of.name}}
-	resp, err := sendRequest[*kmsg.DescribeConfigsResponse](v.cluster, of.broker, req)
+	resources, err := ops.DescribeConfigs(v.ctx, v.newOpsClient(), ops.ConfigsRequest(of.kind, []string{of.name}))
 	if err != nil {
-		return nil, err
+		return nil, opsError(err, acl.DescribeConfigs, of.guard)
 	}
-	for _, r := range resp.Resources {
-		if err := responseError(r.ErrorCode, r.ErrorMessage, acl.DescribeConfigs, of.guard); err != nil {
-			return nil, err
-		}
+	for _, r := range resources {
 		for _, c := range r.Configs {
 			row := settingRow{Name: c.Name, Value: text(c.Value), Source: sources[c.Source], Changed: c.Source == of.own, Fixed: c.ReadOnly, Secret: c.IsSensitive}
 			if c.IsSensitive {
@@ -130,7 +125,7 @@ func (v *pageRequest) topicSettings() error {
 // brokerSettings serves the settings of one broker, or with the name "all" those that all brokers have in common.
 func (v *pageRequest) brokerSettings() error {
 	name := v.r.PathValue("broker")
-	of, words := configResource{kind: kmsg.ConfigResourceTypeBroker, name: "", broker: anyBroker,
+	of, words := configResource{kind: kmsg.ConfigResourceTypeBroker, name: "",
 		own: kmsg.ConfigSourceDynamicDefaultBrokerConfig, guard: acl.Cluster()}, []string{"cluster"}
 	c := &changeForm{Title: "Settings of all brokers", Button: "Change settings", Section: "brokers", Back: "/brokers", BackText: "Brokers"}
 	if name != "all" {
@@ -138,11 +133,10 @@ func (v *pageRequest) brokerSettings() error {
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(info.Brokers, func(b brokerInfo) bool { return strconv.Itoa(int(b.ID)) == name })
-		if i < 0 {
+		if !slices.ContainsFunc(info.Brokers, func(b brokerInfo) bool { return strconv.Itoa(int(b.ID)) == name }) {
 			return inputError("the URL does not specify a broker")
 		}
-		of.name, of.broker, of.own = name, info.Brokers[i].ID, kmsg.ConfigSourceDynamicBrokerConfig
+		of.name, of.own = name, kmsg.ConfigSourceDynamicBrokerConfig
 		c.Title, words = "Settings of broker "+name, []string{"broker", name}
 	}
 	c.Action = "/brokers/" + name + "/settings"
@@ -174,7 +168,19 @@ func (v *pageRequest) serveSettings(c *changeForm, of configResource, example st
 	if v.serveCommandIfRequested(c.Command) {
 		return nil
 	}
-	c.run = func() error { return v.alterSettings(c, of, set, reset) }
+	c.needs, c.success = deniedError{acl.AlterConfigs, of.guard}, "Changed the settings of "+ops.DescribeResource(of.kind, of.name)+"."
+	c.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {
+		changes, err := parseSettingChanges(set, reset)
+		if err != nil {
+			return nil, err
+		}
+		plan, err := ops.PlanSettings(ctx, client, ops.EditsOf(of.kind, []string{of.name}, changes...), false)
+		if err != nil {
+			return nil, err
+		}
+		c.Loss = newLossPreview(plan.Loss)
+		return plan.Plan, nil
+	}
 	c.ShowsSettings, c.All = true, v.trimmedFormValue("settings") == "all"
 	var err error
 	if c.Settings, err = v.settings(of, c.All); err != nil {
@@ -183,63 +189,30 @@ func (v *pageRequest) serveSettings(c *changeForm, of configResource, example st
 	return v.serveChange(c)
 }
 
-func (v *pageRequest) alterSettings(c *changeForm, of configResource, set, reset []string) error {
+func parseSettingChanges(set, reset []string) (changes []ops.ConfigChange, _ error) {
 	if len(set)+len(reset) == 0 {
-		return inputError("no setting is specified")
+		return nil, inputError("no setting is specified")
 	}
-	edit := ops.ConfigEdit{Kind: of.kind, Name: of.name}
 	for _, line := range set {
 		name, value, err := parseSetting(line)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		edit.Changes = append(edit.Changes, ops.ConfigChange{Key: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: value})
+		changes = append(changes, ops.ConfigChange{Key: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: value})
 	}
 	for _, name := range reset {
-		edit.Changes = append(edit.Changes, ops.ConfigChange{Key: name, Op: kmsg.IncrementalAlterConfigOpDelete})
+		changes = append(changes, ops.ConfigChange{Key: name, Op: kmsg.IncrementalAlterConfigOpDelete})
 	}
-	// A confirmation is valid only for the settings whose effect the page has shown.
-	if confirmation := fmt.Sprintf("%q %q", set, reset); v.r.PostFormValue("confirm") != confirmation {
-		loss, unknown := ops.FindRetentionLoss(v.cluster.ctx, v.cluster.newOpsClient(), []ops.ConfigEdit{edit}, time.Now())
-		if unknown != nil || !loss.IsEmpty() {
-			// After the page's deadline, the validation would fail too, and the change could never be confirmed.
-			if err := v.sendSettings(of, edit, true); err != nil && v.cluster.ctx.Err() == nil {
-				return err
-			}
-			c.Loss, c.Destroys = newLossPreview(loss, confirmation), true
-			if unknown != nil {
-				return inputError("nothing was changed, because the change may drop records: " + unknown.Error())
-			}
-			return inputError("nothing was changed, because the change drops records")
-		}
-	}
-	return v.sendSettings(of, edit, false)
-}
-
-func (v *pageRequest) sendSettings(of configResource, edit ops.ConfigEdit, validateOnly bool) error {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: of.kind, ResourceName: of.name}
-	for _, c := range edit.Changes {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Key, Op: c.Op, Value: c.Value})
-	}
-	req := withLatestVersion(kmsg.NewPtrIncrementalAlterConfigsRequest())
-	req.Resources, req.ValidateOnly = append(req.Resources, resource), validateOnly
-	resp, err := sendRequest[*kmsg.IncrementalAlterConfigsResponse](v.cluster, of.broker, req)
-	if err != nil {
-		return err
-	}
-	return singleResultError(resp.Resources, func(r kmsg.IncrementalAlterConfigsResponseResource) error {
-		return responseError(r.ErrorCode, r.ErrorMessage, acl.AlterConfigs, of.guard)
-	})
+	return changes, nil
 }
 
 // maxDroppedRows limits a table of dropped records. Its title has the sum of all.
 const maxDroppedRows = 100
 
-// lossPreview shows what a change of settings drops, and asks for a confirmation.
+// lossPreview shows the records that a change drops.
 type lossPreview struct {
-	Confirmation string // the value of the field that confirms
-	Headings     []string
-	Tables       []droppedTable
+	Headings []string
+	Tables   []droppedTable
 }
 
 type droppedTable struct {
@@ -248,8 +221,8 @@ type droppedTable struct {
 	More  int // rows that are left out
 }
 
-func newLossPreview(loss ops.RetentionLoss, confirmation string) *lossPreview {
-	p, now := &lossPreview{Confirmation: confirmation}, time.Now()
+func newLossPreview(loss ops.RetentionLoss) *lossPreview {
+	p, now := &lossPreview{}, time.Now()
 	for _, heading := range ops.DroppedHeadings() {
 		heading = strings.TrimPrefix(heading, ">")
 		p.Headings = append(p.Headings, heading[:1]+strings.ToLower(heading[1:]))

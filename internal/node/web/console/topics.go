@@ -221,10 +221,14 @@ type topicHead struct {
 	Internal bool
 	Marks    statsapi.Marks
 	Tab      string // "overview", "records", "partitions", "settings" or "acls"
+
+	MayWrite, MayDelete, MayAlter, MayAlterConfigs bool
 }
 
 func (v *pageRequest) newTopicHead(t *topicMetadata, tab string) topicHead {
-	return topicHead{Name: t.name, Internal: t.internal, Marks: v.marksOf(t.name)[t.name], Tab: tab}
+	may := func(op acl.Operation) bool { return v.who.MayQuietly(op, acl.Topic(t.name)) }
+	return topicHead{Name: t.name, Internal: t.internal, Marks: v.marksOf(t.name)[t.name], Tab: tab,
+		MayWrite: may(acl.Write), MayDelete: may(acl.Delete), MayAlter: may(acl.Alter), MayAlterConfigs: may(acl.AlterConfigs)}
 }
 
 // topicPage is the data for the page about one topic.
@@ -514,8 +518,7 @@ func (v *pageRequest) submitNewTopicForm() error {
 }
 
 func (v *pageRequest) createTopic(f *newTopicForm) error {
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = f.Name, -1, -1
+	t := &ops.NewTopic{Name: f.Name, Partitions: -1, Replicas: -1}
 	if f.Name == "" {
 		return inputError("the topic needs a name")
 	}
@@ -524,32 +527,22 @@ func (v *pageRequest) createTopic(f *newTopicForm) error {
 		if err != nil || n < 1 {
 			return inputError(fmt.Sprintf("%s is not a valid number of partitions", f.Partitions))
 		}
-		t.NumPartitions = int32(n)
+		t.Partitions = int32(n)
 	}
 	if f.Replicas != "" {
 		n, err := strconv.ParseInt(f.Replicas, 10, 16)
 		if err != nil || n < 1 {
 			return inputError(fmt.Sprintf("%s is not a valid number of replicas", f.Replicas))
 		}
-		t.ReplicationFactor = int16(n)
+		t.Replicas = int16(n)
 	}
 	for _, line := range formLines(f.Settings) {
 		name, value, err := parseSetting(line)
 		if err != nil {
 			return err
 		}
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: value})
+		t.Configs = append(t.Configs, [2]string{name, *value})
 	}
-	req := withLatestVersion(kmsg.NewPtrCreateTopicsRequest())
-	req.Topics, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t}, changeTimeoutMs
-	resp, err := sendRequest[*kmsg.CreateTopicsResponse](v.cluster, anyBroker, req)
-	if err != nil {
-		return err
-	}
-	for _, response := range resp.Topics {
-		if err := responseError(response.ErrorCode, response.ErrorMessage, acl.Create, acl.Topic(f.Name)); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err := ops.PlanTopicCreation([]*ops.NewTopic{t}, false).Execute(v.ctx, v.newOpsClient(), ops.Unconfirmed)
+	return opsError(err, acl.Create, acl.Topic(f.Name))
 }

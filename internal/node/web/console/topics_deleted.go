@@ -2,9 +2,10 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -13,8 +14,11 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
+
+const deletedTopicsPath = "/topics?only=deleted"
 
 // deletedTopicRow is a topic that can be undeleted. The times are in UTC.
 type deletedTopicRow struct {
@@ -49,23 +53,28 @@ func (v *pageRequest) deletedTopicsPage(p *topicsPage) error {
 	return v.showPage("topics", "Topics", "topics", p)
 }
 
-// describeDeletion says who is using a topic, and whether it can come back.
-func (v *pageRequest) describeDeletion(topic string) (string, error) {
-	info, err := v.cluster.describe()
-	if err != nil {
-		return "", err
+// undeleteTopic serves the form that brings a deleted topic back. Only the command can merge it with a topic that has taken its name.
+func (v *pageRequest) undeleteTopic() error {
+	name, id := v.r.URL.Query().Get("name"), v.r.URL.Query().Get("id")
+	c := &changeForm{Title: "Undelete the topic", Button: "Undelete the topic", Section: "topics", Back: deletedTopicsPath, BackText: "Deleted topics",
+		Action: "/undelete-topic?" + queryOf("name", name, "id", id), done: "/topics/" + url.PathEscape(name)}
+	c.Command = suggest.Command("barnabas topic undelete %s --id %s --execute", name, id)
+	c.isPreviewed, c.needs, c.success = true, deniedError{acl.Alter, acl.Cluster()}, "Undeleted topic "+name+"."
+	c.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {
+		plan, err := ops.PlanUndelete(ctx, client, adminapi.TopicUndelete{ID: id, Name: name})
+		if errors.Is(err, kerr.TopicAlreadyExists) {
+			return nil, inputError("another topic has taken the name " + name + ": to keep the records of both, run the command below with --merge DIR")
+		}
+		if err != nil {
+			return nil, err
+		}
+		var offsets int64
+		for _, p := range plan.Partitions {
+			offsets += p.To - p.From
+		}
+		c.Text = fmt.Sprintf("Topic %s comes back with %s in %s, its settings, and the positions of its groups. The ACLs that now cover its name apply.",
+			name, ops.FormatCount(int(offsets), "offset"), ops.FormatCount(len(plan.Partitions), "partition"))
+		return plan.Plan, nil
 	}
-	brokers := slices.Collect(maps.Keys(requestPerLiveBroker(info, &adminapi.None{})))
-	users, unreported := ops.FindUsers(v.cluster.ctx, v.cluster.newOpsClient(), brokers, []string{topic})
-	text := fmt.Sprintf("All records of %s are deleted.", topic)
-	if u, isKnown := users[topic]; isKnown {
-		text += " The topic " + u.Prospect() + "."
-	}
-	if names := users[topic].Names(); len(names) > 0 {
-		text += " It is in use by " + strings.Join(names, ", ") + "."
-	}
-	if len(unreported) > 0 {
-		text += " Some brokers have not reported its users."
-	}
-	return text, nil
+	return v.serveChange(c)
 }

@@ -26,7 +26,7 @@ func TestDeletedTopicsAreListed(t *testing.T) {
 	if err := client(t, b).ProduceSync(t.Context(), &kgo.Record{Topic: "stays"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	p.until("/topics/stays/delete", "can be undeleted for 1h", "in use by producer")
+	p.until("/topics/stays/delete", "can be undeleted for 1h", "Clients are using stays: producer")
 	p.get("/topics")
 	p.lacks("the topics", "gone")
 }

@@ -166,7 +166,7 @@ func (c *apiRequest) commitOffsets(req offsetList) (any, error) {
 		switch {
 		case i.reader == nil:
 			return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) {
-				return noContent{}, commitWithoutMember(ctx, a.Client, i.group, offsets)
+				return noContent{}, ops.CommitWithoutMember(ctx, a.Client, i.group, offsets)
 			})
 		case req.Offsets == nil:
 			return noContent{}, i.reader.commitPositions(c.Context())

@@ -223,7 +223,7 @@ func (r *reader) correctPosition(ctx context.Context, f kgo.FetchError) error {
 // interfere, because the commit may have waited for one. A partition that the function no longer names is left out.
 func (r *reader) commit(ctx context.Context, offsets func() kadm.Offsets) (err error) {
 	if !r.isSubscribed() {
-		return commitWithoutMember(ctx, kadm.NewClient(r.client), r.group, offsets())
+		return ops.CommitWithoutMember(ctx, kadm.NewClient(r.client), r.group, offsets())
 	}
 	ctx = kgo.PreCommitFnContext(ctx, func(req *kmsg.OffsetCommitRequest) error {
 		present := offsets()
@@ -256,14 +256,6 @@ func (r *reader) commit(ctx context.Context, offsets func() kadm.Offsets) (err e
 		}
 	})
 	return err
-}
-
-func commitWithoutMember(ctx context.Context, admin *kadm.Client, group string, offsets kadm.Offsets) error {
-	if len(offsets) == 0 {
-		return nil
-	}
-	results, err := admin.CommitOffsets(ctx, group, offsets)
-	return cmp.Or(err, results.Error())
 }
 
 // commitPositions commits the position in each partition that the consumer has.

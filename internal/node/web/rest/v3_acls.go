@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // aclV3 is an ACL in a request.
@@ -89,13 +90,13 @@ func (c *apiRequest) deleteACLsV3() (any, error) {
 		return nil, err
 	}
 	return c.withQuery(func(q query) (any, error) {
-		deleted, err := q.admin.DeleteACLs(q.ctx, []acl.Filter{filter})
+		deleted, errs := ops.DeleteACLs(q.ctx, q.admin.AsClient(), []acl.Filter{filter})
 		links, data := c.newLinker(), []fields{}
 		for _, b := range deleted {
 			path, f := aclFields(b)
 			data = append(data, links.resource(aclsV3.kind, path, f))
 		}
-		return fields{"data": data}, err
+		return fields{"data": data}, errs[0]
 	})
 }
 
@@ -123,5 +124,7 @@ func (c *apiRequest) createACLsV3(req aclListV3) (any, error) {
 		}
 		bindings = append(bindings, b)
 	}
-	return c.withQuery(func(q query) (any, error) { return noContent{}, q.admin.CreateACLs(q.ctx, bindings) })
+	return c.withQuery(func(q query) (any, error) {
+		return noContent{}, ops.JoinErrors(ops.CreateACLs(q.ctx, q.admin.AsClient(), bindings))
+	})
 }

@@ -70,11 +70,8 @@ func (s configScope) find(q query, emit func(string, fields)) error {
 		return err
 	}
 	for batch := range slices.Chunk(owners, configBatch) {
-		req := kmsg.NewPtrDescribeConfigsRequest()
+		req := ops.ConfigsRequest(s.resourceType, batch)
 		req.IncludeSynonyms = true
-		for _, owner := range batch {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: s.resourceType, ResourceName: owner})
-		}
 		described, err := q.admin.DescribeConfigs(q.ctx, req)
 		if err != nil {
 			return err
@@ -142,7 +139,7 @@ func (s configScope) alter(c *apiRequest, validateOnly bool, changes ...ops.Conf
 	return c.withQuery(func(q query) (any, error) {
 		owners, err := s.owners(q)
 		if err == nil {
-			_, err = q.admin.AlterConfigs(q.ctx, s.resourceType, owners, changes, validateOnly)
+			err = ops.JoinErrors(ops.AlterConfigs(q.ctx, q.admin.AsClient(), ops.EditsOf(s.resourceType, owners, changes...), validateOnly))
 		}
 		return noContent{}, err
 	})

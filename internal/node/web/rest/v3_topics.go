@@ -245,16 +245,12 @@ func (c *apiRequest) createTopicV3(req topicRequestV3) (any, error) {
 		configs = append(configs, [2]string{s.Name, s.Value})
 	}
 	return c.withQuery(func(q query) (any, error) {
-		results, err := q.admin.CreateTopics(q.ctx, []string{req.Name}, partitions, int32(replicas), req.Assignment, configs, req.ValidateOnly)
-		if err != nil {
-			return nil, err
-		}
-		made := results[0]
-		if err := ops.ResponseError(made.ErrorCode, made.ErrorMessage, "cannot create the topic"); err != nil {
+		made := &ops.NewTopic{Name: req.Name, Partitions: partitions, Replicas: replicas, Assignment: req.Assignment, Configs: configs}
+		if err := ops.CreateTopics(q.ctx, q.admin.AsClient(), []*ops.NewTopic{made}, req.ValidateOnly)[0]; err != nil {
 			return nil, err
 		}
 		links := c.newLinker()
-		path, f := topicFields(req.Name, false, int(made.NumPartitions), int(made.ReplicationFactor))
+		path, f := topicFields(req.Name, false, int(made.Partitions), int(made.Replicas))
 		if req.ValidateOnly {
 			return links.resource(topicsV3.kind, path, f), nil
 		}
@@ -272,18 +268,14 @@ func (c *apiRequest) addPartitionsV3(req partitionCountV3) (any, error) {
 		return nil, err
 	}
 	return c.withQuery(func(q query) (any, error) {
-		results, err := q.admin.AddPartitions(q.ctx, []string{t.Topic}, req.Count, nil, false)
-		if err != nil {
-			return nil, err
-		}
+		errs := ops.AddPartitions(q.ctx, q.admin.AsClient(), []ops.Growth{{Topic: t.Topic, Count: req.Count}}, false)
 		path, f := topicFields(t.Topic, t.IsInternal, int(req.Count), t.Partitions.NumReplicas())
-		return c.newLinker().resource(topicsV3.kind, path, f), ops.ResponseError(results[0].ErrorCode, results[0].ErrorMessage, "cannot add partitions")
+		return c.newLinker().resource(topicsV3.kind, path, f), errs[0]
 	})
 }
 
 func (c *apiRequest) deleteTopicV3() (any, error) {
 	return c.withQuery(func(q query) (any, error) {
-		_, err := q.admin.DeleteTopic(q.ctx, c.PathValue("topic"))
-		return noContent{}, err
+		return noContent{}, ops.DeleteTopics(q.ctx, q.admin.AsClient(), []ops.TopicRef{{Name: c.PathValue("topic")}})[0]
 	})
 }
