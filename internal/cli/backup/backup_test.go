@@ -40,8 +40,7 @@ func connect(t *testing.T, b *brokertest.Broker, opts ...kgo.Opt) *Cluster {
 
 func create(t *testing.T, c *Cluster, name string, partitions int32, settings map[string]string) {
 	t.Helper()
-	_, err := c.createTopic(t.Context(), &Topic{Name: name, Partitions: partitions, Replicas: 1, Settings: settings}, nil, false)
-	must(t, err)
+	must(t, c.createTopic(t.Context(), &Topic{Name: name, Partitions: partitions, Replicas: 1}, settings))
 }
 
 func save(t *testing.T, c *Cluster, topics ...string) *os.Root {
@@ -328,5 +327,25 @@ func TestBatchesFitTheSegmentsOfTheTarget(t *testing.T) {
 	topic := &transfer{settings: map[string]string{maxMessageBytes: "1048588", "segment.bytes": "1048576"}}
 	if size := topic.maxBatchBytes(); size != 1048576 {
 		t.Errorf("a batch may have %d bytes", size)
+	}
+}
+
+// No client can have this principal or this user, so the commands would reject them as new entries.
+func TestRestoreAcceptsEntriesWithoutAnEffect(t *testing.T) {
+	settings := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
+	source, target := connect(t, brokertest.Start(t, settings...)), connect(t, brokertest.Start(t, settings...))
+	acls := []ACL{{ResourceType: "Topic", ResourceName: "pay.*", PatternType: "Literal", Principal: "user:ann", Permission: "Allow", Operation: "Read", Host: "*"}}
+	must(t, source.createACLs(t.Context(), acls))
+	quota := Quota{Entity: map[string]*string{"user": new("User:ann")}, Values: map[string]float64{"producer_byte_rate": 9}}
+	must(t, source.setQuotas(t.Context(), []Quota{quota}, false))
+	plan, err := PlanRestore(t.Context(), target, save(t, source), RestoreOptions{})
+	must(t, err)
+	_, err = plan.Execute(t.Context())
+	must(t, err)
+	var restored ClusterConfig
+	_, err = restored.read(t.Context(), target)
+	must(t, err)
+	if !slices.Equal(restored.ACLs, acls) || len(restored.Quotas) != 1 || *restored.Quotas[0].Entity["user"] != "User:ann" {
+		t.Errorf("the target has %+v", restored)
 	}
 }

@@ -72,6 +72,13 @@ type Cluster struct {
 // admin returns the operations on the cluster. It is not closed, because it has only the cluster's client.
 func (c *Cluster) admin() *ops.Admin { return ops.NewAdmin(c.Client, c.Timeout, nil) }
 
+// change runs a function of package ops within the time limit, and joins the errors of its parts.
+func (c *Cluster) change(ctx context.Context, send func(context.Context, ops.Client) []error) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	return ops.JoinErrors(send(ctx, c.admin().AsClient()))
+}
+
 func (c *Cluster) metadata(ctx context.Context) (kadm.Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()

@@ -1,13 +1,11 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -104,33 +102,20 @@ func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []s
 func (c *Cluster) acls(ctx context.Context) (all []ACL, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType = kmsg.ACLResourceTypeAny
-	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
-	req.Operation = kmsg.ACLOperationAny
-	req.PermissionType = kmsg.ACLPermissionTypeAny
-	resp, err := req.RequestWith(ctx, c.Client)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
+	everything := acl.Everything
+	bindings, err := c.admin().DescribeACLs(ctx, &everything)
+	for _, b := range bindings {
+		all = append(all, ACL{
+			ResourceType: b.ResourceType.Name(),
+			ResourceName: b.ResourceName,
+			PatternType:  b.PatternType.Name(),
+			Principal:    b.Principal,
+			Permission:   b.Permission.Name(),
+			Operation:    b.Operation.Name(),
+			Host:         b.Host,
+		})
 	}
-	if err != nil {
-		return nil, wrapError(err, "cannot list ACLs")
-	}
-	for _, r := range resp.Resources {
-		for _, e := range r.ACLs {
-			all = append(all, ACL{
-				ResourceType: acl.ResourceType(r.ResourceType).Name(),
-				ResourceName: r.ResourceName,
-				PatternType:  acl.PatternType(r.ResourcePatternType).Name(),
-				Principal:    e.Principal,
-				Permission:   acl.Permission(e.PermissionType).Name(),
-				Operation:    acl.Operation(e.Operation).Name(),
-				Host:         e.Host,
-			})
-		}
-	}
-	slices.SortFunc(all, func(a, b ACL) int { return a.Binding().Compare(b.Binding()) })
-	return slices.Compact(all), nil
+	return all, err
 }
 
 // missingACLs returns the wanted ACLs that the cluster lacks, or an error if it cannot create them.
@@ -175,42 +160,19 @@ func (c *Cluster) checkMayAlter(ctx context.Context, what string) error {
 	return nil
 }
 
-// createACLs creates the ACLs that deny first, so that no state in between allows more than the last one.
+// createACLs creates the ACLs that deny first, so that no state in between allows more than the last one. It also creates those
+// whose form can have no effect, because they have existed in the source.
 func (c *Cluster) createACLs(ctx context.Context, all []ACL) error {
+	byPermission := map[acl.Permission][]acl.Binding{}
+	for _, a := range all {
+		b := a.Binding()
+		byPermission[b.Permission] = append(byPermission[b.Permission], *b)
+	}
 	for _, permission := range []acl.Permission{acl.Deny, acl.Allow} {
-		chosen := slices.DeleteFunc(slices.Clone(all), func(a ACL) bool { return a.Binding().Permission != permission })
-		for some := range slices.Chunk(chosen, 1000) {
-			if err := c.sendACLs(ctx, some); err != nil {
+		for some := range slices.Chunk(byPermission[permission], 1000) {
+			if err := c.change(ctx, func(ctx context.Context, client ops.Client) []error { return ops.CreateACLs(ctx, client, some) }); err != nil {
 				return err
 			}
-		}
-	}
-	return nil
-}
-
-func (c *Cluster) sendACLs(ctx context.Context, some []ACL) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	req := kmsg.NewPtrCreateACLsRequest()
-	for _, a := range some {
-		b := a.Binding()
-		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
-			ResourceType:        kmsg.ACLResourceType(b.ResourceType),
-			ResourceName:        b.ResourceName,
-			ResourcePatternType: kmsg.ACLResourcePatternType(b.PatternType),
-			Principal:           b.Principal,
-			Host:                b.Host,
-			Operation:           kmsg.ACLOperation(b.Operation),
-			PermissionType:      kmsg.ACLPermissionType(b.Permission),
-		})
-	}
-	resp, err := req.RequestWith(ctx, c.Client)
-	if err != nil {
-		return wrapError(err, "cannot create ACLs")
-	}
-	for i, r := range resp.Results[:min(len(resp.Results), len(some))] {
-		if r.ErrorCode != 0 {
-			return wrapBrokerError(kerr.ErrorForCode(r.ErrorCode), *cmp.Or(r.ErrorMessage, new("")), "cannot create the ACL %v", some[i])
 		}
 	}
 	return nil
@@ -221,55 +183,34 @@ func (c *Cluster) setQuotas(ctx context.Context, quotas []Quota, validateOnly bo
 	if len(quotas) == 0 {
 		return nil
 	}
-	entries := make([]kadm.AlterClientQuotaEntry, len(quotas))
+	edits := make([]ops.QuotaEdit, len(quotas))
 	for i, q := range quotas {
-		for kind, name := range q.Entity {
-			entries[i].Entity = append(entries[i].Entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: name})
-		}
+		edits[i].Entity = q.Entity
 		for key, value := range q.Values {
-			entries[i].Ops = append(entries[i].Ops, kadm.AlterClientQuotaOp{Key: key, Value: value})
+			edits[i].Changes = append(edits[i].Changes, ops.QuotaChange{Key: key, Value: value})
 		}
 	}
-	alter := c.admin().AlterClientQuotas
-	if validateOnly {
-		alter = c.admin().ValidateAlterClientQuotas
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	results, err := alter(ctx, entries)
-	errs := []error{wrapError(err, "cannot set quotas")}
-	for _, r := range results {
-		errs = append(errs, wrapBrokerError(r.Err, r.ErrMessage, "cannot set the quota of %s", r.Entity))
-	}
-	return errors.Join(errs...)
+	return c.change(ctx, func(ctx context.Context, client ops.Client) []error {
+		return ops.AlterQuotas(ctx, client, edits, validateOnly)
+	})
 }
 
 // setBrokerDefaults changes settings for all brokers, or with validateOnly asks whether the cluster would.
 func (c *Cluster) setBrokerDefaults(ctx context.Context, settings map[string]string, validateOnly bool) error {
-	if len(settings) == 0 {
-		return nil
-	}
-	var changes []kadm.AlterConfig
+	edit := ops.ConfigEdit{Kind: kmsg.ConfigResourceTypeBroker}
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: new(settings[key])})
+		edit.Changes = append(edit.Changes, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: key, Value: new(settings[key])})
 	}
-	alter := c.admin().AlterBrokerConfigs
-	if validateOnly {
-		alter = c.admin().ValidateAlterBrokerConfigs
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	results, err := alter(ctx, changes)
-	return firstAlterConfigsError(results, err, "all brokers")
+	return c.alterSettings(ctx, edit, validateOnly)
 }
 
-func firstAlterConfigsError(results kadm.AlterConfigsResponses, err error, resource string) error {
-	for _, r := range results {
-		if r.Err != nil {
-			return wrapBrokerError(r.Err, r.ErrMessage, "cannot change the settings of %s", resource)
-		}
+func (c *Cluster) alterSettings(ctx context.Context, edit ops.ConfigEdit, validateOnly bool) error {
+	if len(edit.Changes) == 0 {
+		return nil
 	}
-	return wrapError(err, "cannot change the settings of %s", resource)
+	return c.change(ctx, func(ctx context.Context, client ops.Client) []error {
+		return ops.AlterConfigs(ctx, client, []ops.ConfigEdit{edit}, validateOnly)
+	})
 }
 
 // checkKeepsRecords returns an error if new settings for all brokers would let the cluster delete records that it keeps now.

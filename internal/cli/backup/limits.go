@@ -7,9 +7,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 )
 
@@ -109,19 +110,13 @@ func (t *transfer) maxBatchBytes() int32 {
 
 // resetLimits gives the raised settings the values that they have in the source.
 func (t *transfer) resetLimits(ctx context.Context, target *Cluster) error {
-	var changes []kadm.AlterConfig
+	edit := ops.ConfigEdit{Kind: kmsg.ConfigResourceTypeTopic, Name: t.Name}
 	for key := range t.raised {
-		change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key}
+		change := ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpDelete, Key: key}
 		if value, ok := t.Settings[key]; ok {
-			change = kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
+			change = ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: key, Value: &value}
 		}
-		changes = append(changes, change)
+		edit.Changes = append(edit.Changes, change)
 	}
-	if len(changes) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, target.Timeout)
-	defer cancel()
-	results, err := target.admin().AlterTopicConfigs(ctx, changes, t.Name)
-	return firstAlterConfigsError(results, err, t.Name)
+	return target.alterSettings(ctx, edit, false)
 }

@@ -79,7 +79,7 @@ func retentionForNewTopic(inherited, inTarget map[string]string, minMs int64) ma
 // planNewTopic sets t.retention and t.settings for a topic that the target lacks, and asks whether the target would create it. The plan
 // is to set the given defaults for all brokers first.
 func (t *transfer) planNewTopic(ctx context.Context, target *Cluster, defaults map[string]string, minMs int64) (err error) {
-	if t.settings, err = target.createTopic(ctx, &t.Topic, nil, true); err != nil {
+	if t.settings, err = target.previewTopic(ctx, &t.Topic, t.settingsWith()); err != nil {
 		return err
 	}
 	for brokerKey, value := range defaults {
@@ -98,7 +98,7 @@ func (t *transfer) planNewTopic(ctx context.Context, target *Cluster, defaults m
 		return nil
 	}
 	maps.Copy(t.settings, t.retention)
-	_, err = target.createTopic(ctx, &t.Topic, t.retention, true) // a tenant's rules, for example, can limit the retention
+	_, err = target.previewTopic(ctx, &t.Topic, t.settingsWith(t.retention)) // a tenant's rules, for example, can limit the retention
 	return err
 }
 

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -157,9 +157,7 @@ func (t *transfer) initialReport() TopicReport {
 func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicReport, isInterleaved bool, err error) {
 	report = t.initialReport()
 	if !t.exists {
-		replaced := maps.Clone(t.retention)
-		maps.Copy(replaced, t.raised)
-		if _, err := target.createTopic(ctx, &t.Topic, replaced, false); err != nil {
+		if err := target.createTopic(ctx, &t.Topic, t.settingsWith(t.retention, t.raised)); err != nil {
 			return report, false, err
 		}
 		report.Created = true
@@ -248,34 +246,34 @@ func (t *transfer) write(ctx context.Context, w *writer, offsets *offsetTranslat
 	return w.flush(ctx)
 }
 
-// createTopic creates a topic with some of its settings replaced, or with validateOnly asks whether the cluster would. It
-// returns the settings in force; brokers before 2.4 do not report their defaults.
-func (c *Cluster) createTopic(ctx context.Context, t *Topic, replaced map[string]string, validateOnly bool) (map[string]string, error) {
+// settingsWith returns the topic's own settings, with some of them replaced or added.
+func (t *Topic) settingsWith(replaced ...map[string]string) map[string]string {
 	settings := map[string]string{}
-	maps.Copy(settings, t.Settings)
-	maps.Copy(settings, replaced)
-	configs := map[string]*string{}
-	for key, value := range settings {
-		configs[key] = &value
+	for _, some := range append([]map[string]string{t.Settings}, replaced...) {
+		maps.Copy(settings, some)
 	}
-	create := c.admin().Client.CreateTopics
-	if validateOnly {
-		create = c.admin().ValidateCreateTopics
+	return settings
+}
+
+// createTopic creates a topic with the given settings in place of its own.
+func (c *Cluster) createTopic(ctx context.Context, t *Topic, settings map[string]string) error {
+	topic := &ops.NewTopic{Name: t.Name, Partitions: t.Partitions, Replicas: t.Replicas}
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		topic.Configs = append(topic.Configs, [2]string{key, settings[key]})
 	}
+	return c.change(ctx, func(ctx context.Context, client ops.Client) []error {
+		return ops.CreateTopics(ctx, client, []*ops.NewTopic{topic}, false)
+	})
+}
+
+// previewTopic asks whether createTopic would succeed, and returns the settings in force. Brokers before 2.4 do not report their defaults.
+func (c *Cluster) previewTopic(ctx context.Context, t *Topic, settings map[string]string) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	results, err := create(ctx, t.Partitions, t.Replicas, configs, t.Name)
-	if err != nil {
-		return nil, wrapError(err, "cannot create %s", t.Name)
-	}
-	result, ok := results[t.Name]
-	if !ok {
-		result.Err = errors.New("the response lacks the topic")
-	}
-	for key, config := range result.Configs {
-		settings[key] = config.MaybeValue()
-	}
-	return settings, wrapBrokerError(result.Err, result.ErrMessage, "cannot create %s", t.Name)
+	reported, err := c.admin().PreviewTopic(ctx, t.Name, t.Partitions, t.Replicas, settings)
+	inForce := maps.Clone(settings)
+	maps.Copy(inForce, reported)
+	return inForce, err
 }
 
 // topicSettings returns the settings that are in force for a topic.
