@@ -27,7 +27,7 @@ jobs:
       - uses: actions/setup-go@v6
         id: go
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache: false
       # The tests run as root, so the cache of setup-go would stay empty. A release uses no cache.
@@ -47,7 +47,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache: false
       - run: make vulnerabilities

@@ -48,7 +48,7 @@ jobs:
       - uses: actions/setup-go@v6
         id: go
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache: false
       - uses: actions/cache/restore@v4 # ci.yml saves it

@@ -36,7 +36,7 @@ jobs:
           fi
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
           cache: false
       - name: Name the version and the image

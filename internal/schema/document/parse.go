@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // Parse reads the JSON of a schema, and charges its memory to the budget. If an object has a key twice, the last value counts

@@ -13,7 +13,7 @@ import (
 )
 
 // neededGo is the release of Go in the program's go.mod. Only messages use it: the go command decides whether it can build.
-const neededGo = "1.26"
+const neededGo = "1.27"
 
 // buildOnce returns the path of the program in dir. It builds the program unless that is up to date, or another process builds it.
 func buildOnce(s source, dir string) (string, error) {

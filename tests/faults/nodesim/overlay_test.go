@@ -5,6 +5,7 @@ package nodesim
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -12,7 +13,7 @@ import (
 )
 
 // goRelease is the release of Go whose runtime the patches were written for.
-const goRelease = "go1.26"
+const goRelease = "go1.27"
 
 // patch replaces the one occurrence of a text in a file. In the new text, $0 is the old one.
 type patch struct{ file, old, new string }
@@ -30,9 +31,7 @@ var runtimePatches = []patch{
 	{"runtime/rand.go", "func maps_rand() uint64 {", "$0 return simPeek();"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "randn(uint32(norder + 1))"},
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(simRand())"},
-	{"hash/maphash/maphash_runtime.go", "var m map[T]struct{}", "if simHasAddress(abi.TypeFor[T]()) { return s }; $0"},
-	{"hash/maphash/maphash_runtime.go", "\nconst purego = false",
-		"//go:linkname simHasAddress internal/runtime/maps.simHasAddress\nfunc simHasAddress(*abi.Type) bool; const purego = false"},
+	{"hash/maphash/maphash.go", "var m map[T]struct{}", "if maps.SimHasAddress(abi.TypeFor[T]()) { return s }; $0"},
 	// A select starts its timers in the order of their addresses, which would decide the random number that each gets.
 	{"runtime/select.go", "\tblockTimerChan(c)", ""},
 	{"runtime/select.go", "nextp = &gp.waiting", "for _, i := range pollorder { if c := scases[i].c; c.timer != nil { blockTimerChan(c) } }; $0"},
@@ -60,6 +59,9 @@ var runtimePatches = []patch{
 
 // filesThatHash are those of internal/runtime/maps that hash keys which can hold an address.
 var filesThatHash = []string{"map.go", "runtime.go", "runtime_fast32.go", "runtime_fast64.go", "table.go"}
+
+// hashOfKey matches the statements in those files that hash a key.
+var hashOfKey = regexp.MustCompile(`(hash :?= )((?:typ\.Hasher|memHash\w+)\(.*\))`)
 
 // scalePatches shrink what has no setting, and is too large for a history of minutes.
 var scalePatches = []patch{
@@ -93,7 +95,7 @@ func build(t *testing.T, sources map[string]string) string {
 	sources[filepath.Join(library, "internal/runtime/maps/simulation.go")] = readFile(t, "testdata/hash.go")
 	for _, name := range filesThatHash {
 		path := filepath.Join(library, "internal/runtime/maps", name)
-		sources[path] = strings.ReplaceAll(readFile(t, path), "typ.Hasher(", "simHash(typ, ")
+		sources[path] = hashOfKey.ReplaceAllString(readFile(t, path), "${1}simHash(typ, $2)")
 	}
 	for _, p := range runtimePatches {
 		p.apply(t, sources, library)

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 
+	"encoding/json/jsontext"
 	"github.com/expr-lang/expr/ast"
 	"github.com/expr-lang/expr/parser"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pattern"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // requestReader decodes the JSON of a request into a struct that lists all that the request may contain. Every body of this

@@ -2,28 +2,26 @@
 
 package maps
 
-import (
-	"internal/abi"
-	"unsafe"
-)
+import "internal/abi"
 
 // simHash gives one hash to all keys that can hold an address. Addresses differ between runs, and the order of a map must not.
-func simHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr {
-	if simHasAddress(typ.Key) {
+func simHash(typ *abi.MapType, hash uintptr) uintptr {
+	if SimHasAddress(typ.Key) {
 		return 0
 	}
-	return typ.Hasher(key, seed)
+	return hash
 }
 
-func simHasAddress(t *abi.Type) bool {
+// SimHasAddress reports whether a value of the type can hold an address. Package hash/maphash calls it too.
+func SimHasAddress(t *abi.Type) bool {
 	switch {
 	case !t.Pointers() || t.Kind() == abi.String:
 		return false
 	case t.Kind() == abi.Array:
-		return simHasAddress(t.Elem())
+		return SimHasAddress(t.Elem())
 	case t.Kind() == abi.Struct:
 		for _, field := range t.StructType().Fields {
-			if simHasAddress(field.Typ) {
+			if SimHasAddress(field.Typ) {
 				return true
 			}
 		}
