@@ -20,8 +20,6 @@ const (
 	opsPackage = "internal/client/ops"
 	// consoleClient implements ops.Client. It divides the requests of package ops among the brokers, and makes up none.
 	consoleClient = "internal/node/web/console/ops_client.go"
-	// backupPackage still sends its own requests for the topics, settings, ACLs and offsets that it restores.
-	backupPackage = "internal/cli/backup"
 )
 
 // These patterns name what only reads. So a request or a method that a later version of franz-go adds counts as a change.
@@ -98,7 +96,7 @@ func TestOnlyOpsChangesACluster(t *testing.T) {
 	methods := changingMethods(sources(t))
 	for _, s := range sources(t) {
 		isFrontEnd := slices.ContainsFunc(frontEnds, func(folder string) bool { return strings.HasPrefix(s.name, folder) })
-		if !isFrontEnd || s.isTest() || s.pkg() == opsPackage || s.name == consoleClient || s.pkg() == backupPackage {
+		if !isFrontEnd || s.isTest() || s.pkg() == opsPackage || s.name == consoleClient {
 			continue
 		}
 		for _, name := range findChanges(s.file, methods) {

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -209,7 +210,7 @@ func (p *consumerPerf) run(cl *kgo.Client, began time.Time) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.e.Ctx), p.e.Timeout)
 	defer cancel()
-	return session.WrapFailure(recordio.CommitAsMember(ctx, cl, p.settings.group, cl.MarkedOffsets()), "cannot commit offsets")
+	return session.WrapFailure(ops.CommitAsMember(ctx, cl, p.settings.group, cl.MarkedOffsets()), "cannot commit offsets")
 }
 
 // javaDateFormatter returns a function that formats times with a pattern of Java's SimpleDateFormat. Only the numeric pattern letters

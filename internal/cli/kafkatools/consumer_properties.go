@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -192,7 +192,7 @@ func (c *consumerSettings) commitStart(ctx context.Context, cl *kgo.Client, offs
 		starts[o.Topic][o.Partition] = kgo.EpochOffset{Epoch: -1, Offset: o.Offset}
 		offsets[o.Topic][o.Partition] = kgo.NewOffset().At(o.Offset)
 	})
-	return recordio.CommitAsMember(ctx, cl, c.group, starts)
+	return ops.CommitAsMember(ctx, cl, c.group, starts)
 }
 
 func (c *consumerSettings) listResetOffsets(ctx context.Context, a *kadm.Client, topics []string) (kadm.ListedOffsets, error) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -13,7 +15,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // commitZooKeeperOffsets commits the offsets stored under /consumers in ZooKeeper to the cluster. It uses OffsetCommit v0, because the
@@ -43,14 +44,15 @@ func (c *command) commitZooKeeperOffsets(ctx context.Context) error {
 		}
 		present += len(offsets) - len(missing)
 		for tp, offset := range missing {
-			change := ops.OffsetChange{Topic: tp.Topic, Partition: tp.Partition, Offset: offset}
-			switch err := ops.CommitOffsets(ctx, ops.NewClient(client), group, []ops.OffsetChange{change}); {
+			var commit kadm.Offsets
+			commit.AddOffset(tp.Topic, tp.Partition, offset, -1)
+			switch err := ops.CommitWithoutMember(ctx, kadm.NewClient(client), group, commit); {
 			case err == nil:
 				committed++
 			case errors.Is(err, kerr.UnknownTopicOrPartition):
 				unknown++
 			default:
-				return err
+				return fmt.Errorf("group %s, partition %s: %w", group, tp, err)
 			}
 		}
 	}
