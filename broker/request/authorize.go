@@ -145,7 +145,7 @@ func (c *Context) logDenial(denial *Denial, event func(audit.Kind, audit.Outcome
 	a, d := denial.Action, denial.Decision
 	c.Metrics.DeniedAuthorizations.Add(1)
 	if c.OnDenial != nil {
-		c.OnDenial(a, d)
+		c.OnDenial(a, d, denial.IsProducer)
 	}
 	if c.Audit.Enabled() {
 		e := event(audit.Authorization, audit.Denied)

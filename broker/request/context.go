@@ -56,7 +56,7 @@ type Context struct {
 	// PermissionChanges is incremented when the ACLs change, or the groups to which principals belong; see [AccessView].
 	PermissionChanges atomic.Int64
 	// OnDenial is called each time the authorizer denies an action, in the goroutine of the request. It may be nil.
-	OnDenial func(acl.Action, acl.Decision)
+	OnDenial func(a acl.Action, d acl.Decision, isProducer bool)
 }
 
 // LimitedLogger returns a rate-limited logger, for lines that a client can cause again and again. Lines with the same client, message and

@@ -103,6 +103,8 @@ type DenialCount struct {
 	Count     int64
 	Last      time.Time
 	DryRun    bool // the most recent denial was only reported, not enforced
+	// IsProducer says that the client of the most recent denial seemed to be a producer.
+	IsProducer bool
 
 	// The fields below are set only in a Response. They reflect the current ACLs.
 	Allowed bool         // the action is allowed now

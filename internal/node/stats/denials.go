@@ -42,17 +42,17 @@ type denialLog struct {
 
 // RecordDenial records a denial, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
 // reference to the resource's name.
-func (r *Recorder) RecordDenial(a acl.Action, d acl.Decision) {
+func (r *Recorder) RecordDenial(a acl.Action, d acl.Decision, isProducer bool) {
 	// These requests name only a group, and the broker checks each topic of that group. A row would suggest a grant for a
 	// topic that the client has never asked for.
 	namesOnlyGroup := strings.HasSuffix(a.API, "GroupDescribe")
 	if namesOnlyGroup && a.Resource.Type == acl.TopicResource {
 		return
 	}
-	r.denials.add(a, d.DryRun, time.Now())
+	r.denials.add(a, d.DryRun, isProducer, time.Now())
 }
 
-func (t *denialLog) add(a acl.Action, dryRun bool, now time.Time) {
+func (t *denialLog) add(a acl.Action, dryRun, isProducer bool, now time.Time) {
 	if len(a.Resource.Name) > maxNameBytes || len(a.Principal.Type)+len(a.Principal.Name) > maxNameBytes || !utf8.ValidString(a.Resource.Name) {
 		return
 	}
@@ -88,7 +88,7 @@ func (t *denialLog) add(a acl.Action, dryRun bool, now time.Time) {
 	f.API = a.API
 	f.Count = f.Count + 1
 	f.Last = now
-	f.DryRun = dryRun
+	f.DryRun, f.IsProducer = dryRun, isProducer
 }
 
 func (t *denialLog) removeLocked(who limit.Client, e *list.Element) {

@@ -81,7 +81,7 @@ func TestDenialIsShownByPermissionWithThePresentDecision(t *testing.T) {
 		authorizer := acl.NewStandardAuthorizer(acl.Options{})
 		authorizer.Swap(acl.NewSnapshot(slices.Values([]acl.Binding{})))
 		r := New(Options{Authorizer: authorizer})
-		r.RecordDenial(acl.Action{Principal: auth.User("bob"), Host: netip.MustParseAddr("10.0.0.1"), Operation: tt.op, Resource: tt.resource}, acl.Decision{})
+		r.RecordDenial(acl.Action{Principal: auth.User("bob"), Host: netip.MustParseAddr("10.0.0.1"), Operation: tt.op, Resource: tt.resource}, acl.Decision{}, false)
 		denials := func(may accessCheck) []statsapi.DenialCount {
 			var a statsapi.Response
 			r.addClusterDetails(&a, &statsapi.Question{Denials: true}, may)

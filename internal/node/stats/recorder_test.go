@@ -103,12 +103,12 @@ func action(user, topic string) acl.Action {
 func TestClientCannotPushOutDenialsOfOthers(t *testing.T) {
 	var table denialLog
 	now := time.Unix(1_800_000_000, 0)
-	table.add(action("bob", "orders"), false, now)
-	table.add(action("bob", "orders"), false, now)
+	table.add(action("bob", "orders"), false, false, now)
+	table.add(action("bob", "orders"), false, false, now)
 	for n := range 10_000 {
-		table.add(action("flood", fmt.Sprint(n)), false, now.Add(time.Minute))
+		table.add(action("flood", fmt.Sprint(n)), false, false, now.Add(time.Minute))
 	}
-	table.add(action("carl", "orders"), false, now.Add(time.Minute))
+	table.add(action("carl", "orders"), false, false, now.Add(time.Minute))
 	has := func(at time.Duration, user, topic string, count int64) bool {
 		return slices.ContainsFunc(table.all(now.Add(at)), func(f statsapi.DenialCount) bool {
 			return f.Principal.Name == user && f.Resource.Name == topic && f.Count == count
@@ -138,7 +138,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	r := New(Options{})
 	r.history.add(sample)
 	for n := range 2000 {
-		r.RecordDenial(action(fmt.Sprintf("%0500d", n), fmt.Sprintf("%0500d", n)), acl.Decision{})
+		r.RecordDenial(action(fmt.Sprintf("%0500d", n), fmt.Sprintf("%0500d", n)), acl.Decision{}, false)
 	}
 	grown := heap() - before
 	t.Logf("%d series and %d denials take %d KiB", len(r.history.series), len(r.denials.byKey), grown>>10)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -316,7 +317,7 @@ func (s *scene) compareLags() {
 	if out := s.command("group describe late"); !strings.Contains(out, "total lag 11900") || !strings.Contains(out, "600 records deleted unread") {
 		s.t.Errorf("the command says:\n%s", out)
 	}
-	for _, path := range []string{"/groups", "/group?id=late"} {
+	for _, path := range []string{"/groups", "/group?id=late", "/topics/expired"} {
 		s.alice.visit(path)
 		s.alice.wants("11\u202f900", "600 deleted unread")
 	}
@@ -411,6 +412,16 @@ func (s *scene) explainPermissions() {
 	s.bob.visit("/security/denials?find=salaries")
 	s.bob.wants("only if you have Describe on its topic")
 	s.command("acl delete --force" + permission)
+
+	producer := client(s.t, s.b, kgo.SASL(plain.Auth{User: "bob", Pass: "other"}.AsMechanism()), kgo.AllowAutoTopicCreation(), kgo.DisableIdempotentWrite())
+	if err := producer.ProduceSync(s.t.Context(), &kgo.Record{Topic: "invoices"}).FirstErr(); err == nil {
+		s.t.Fatal("bob may write to invoices")
+	}
+	s.alice.visit("/security/denials?find=invoices")
+	page := s.alice.run("document.body.textContent")
+	if write, read := strings.Index(page, "a producer to Write"), strings.Index(page, "a consumer to Read"); write < 0 || write > read {
+		s.t.Errorf("Write is not suggested first for a producer:\n%s", page)
+	}
 }
 
 func (s *scene) searchLists() {
@@ -472,6 +483,11 @@ func TestBrowserShowsWhatBrokersAreMissing(t *testing.T) {
 	p.reloadUntil("/reassignments", "moving")
 	p.visit("/")
 	p.lacks("the first is moving-0")
+	for _, path := range []string{"/topics?find=moving", "/topics/moving"} {
+		p.visit(path)
+		p.wants("eing reassigned")
+		p.lacks("nder-replicated:", "partition under-replicated")
+	}
 
 	runWithoutLogin(t, first, "barnabas topic create wide -p 2 -r 3")
 	brokers[2].Stop()

@@ -70,7 +70,7 @@ func (r *denialRow) Remedies() (all []*denialRemedy) {
 	case r.NoACL:
 		return []*denialRemedy{{Text: "Only nodes with the cluster's secret may do this."}}
 	}
-	d := request.Denial{Action: acl.Action{Principal: r.Principal, Operation: r.Operation, Resource: r.Resource, API: r.API}}
+	d := request.Denial{Action: acl.Action{Principal: r.Principal, Operation: r.Operation, Resource: r.Resource, API: r.API}, IsProducer: r.IsProducer}
 	if r.Denial != nil {
 		d.Decision = acl.Decision{Reason: acl.MatchingACL, Binding: r.Denial}
 	}

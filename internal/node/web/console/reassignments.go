@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -52,18 +53,44 @@ func (m reassignmentRow) Copied() int64 {
 	return copied * 100 / whole
 }
 
-func (v *pageRequest) reassignmentsPage() error {
+func (v *pageRequest) listReassignments() ([]kmsg.ListPartitionReassignmentsResponseTopic, error) {
 	req := withLatestVersion(kmsg.NewPtrListPartitionReassignmentsRequest())
 	req.TimeoutMillis = changeTimeoutMs
 	resp, err := sendRequest[*kmsg.ListPartitionReassignmentsResponse](v.cluster, anyBroker, req)
-	if err == nil {
-		err = responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
+	if err != nil {
+		return nil, err
 	}
+	return resp.Topics, responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
+}
+
+// movingTest returns a function that reports whether a partition is being reassigned. Its new replicas are then out of sync for a
+// while, which is no problem. The first call asks the controller. If the user may not ask, or gets no response, no partition moves.
+func (v *pageRequest) movingTest() func(topic string, partition int32) bool {
+	list := sync.OnceValue(func() map[protocol.TopicPartition]bool {
+		moving := map[protocol.TopicPartition]bool{}
+		if v.checkQuietly(acl.Describe, acl.Cluster()) != nil || v.options.IsQuorumLost() {
+			return moving
+		}
+		topics, _ := v.listReassignments()
+		for _, t := range topics {
+			for _, m := range t.Partitions {
+				moving[protocol.TopicPartition{Topic: t.Topic, Partition: m.Partition}] = true
+			}
+		}
+		return moving
+	})
+	return func(topic string, partition int32) bool {
+		return list()[protocol.TopicPartition{Topic: topic, Partition: partition}]
+	}
+}
+
+func (v *pageRequest) reassignmentsPage() error {
+	topics, err := v.listReassignments()
 	if err != nil {
 		return err
 	}
 	p := &reassignmentsPage{}
-	for _, t := range resp.Topics {
+	for _, t := range topics {
 		for _, m := range t.Partitions {
 			p.Rows = append(p.Rows, reassignmentRow{TopicPartition: protocol.TopicPartition{Topic: t.Topic, Partition: m.Partition},
 				From: ops.Without(m.Replicas, m.AddingReplicas), To: ops.Without(m.Replicas, m.RemovingReplicas), adding: m.AddingReplicas})

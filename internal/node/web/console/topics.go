@@ -34,6 +34,7 @@ type topicRow struct {
 	Replicas   int // replication factor
 	Leaderless int
 	Behind     int // number of under-replicated partitions
+	Moving     int // number of partitions whose new replicas are catching up; they are not in Behind
 	Bytes      int64
 	Rate       int64   // records written per minute; -1: not known
 	held       []int32 // the topic's partition numbers, used to request their sizes
@@ -76,12 +77,12 @@ func (v *pageRequest) topicsPage() error {
 	if err != nil {
 		return err
 	}
-	marks := v.marksOf(names...)
+	marks, isMoving := v.marksOf(names...), v.movingTest()
 	err = v.walkTopics(slices.Sorted(slices.Values(names)), func(t *kmsg.DescribeTopicPartitionsResponseTopic) {
 		if n := len(p.Rows); n == 0 || p.Rows[n-1].Name != *t.Topic {
 			p.Rows = append(p.Rows, topicRow{Name: *t.Topic, Internal: t.IsInternal, Marks: marks[*t.Topic], Bytes: -1, Rate: -1})
 		}
-		p.Rows[len(p.Rows)-1].add(t)
+		p.Rows[len(p.Rows)-1].add(t, isMoving)
 	})
 	if err != nil {
 		return err
@@ -153,13 +154,15 @@ func (v *pageRequest) topicsInOrder(p *topicsPage, search statsapi.Search, info 
 	return names, nil
 }
 
-func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
+func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic, isMoving func(string, int32) bool) {
 	t.Partitions += len(part.Partitions)
 	for _, p := range part.Partitions {
 		t.Replicas = max(t.Replicas, len(p.Replicas))
 		switch {
 		case p.LeaderID < 0:
 			t.Leaderless++
+		case len(p.ISR) < len(p.Replicas) && isMoving(t.Name, p.Partition):
+			t.Moving++
 		case len(p.ISR) < len(p.Replicas):
 			t.Behind++
 		}
@@ -238,6 +241,7 @@ type topicPage struct {
 	Count      int // number of partitions
 	Leaderless int
 	Behind     int // number of under-replicated partitions
+	Moving     int // number of partitions whose new replicas are catching up; they are not in Behind
 	Replicas   int
 	Records    ops.Total // end offset minus start offset, summed over the partitions shown
 	Bytes      int64     // -1: not known
@@ -317,10 +321,13 @@ func (v *pageRequest) serveTopic() error {
 
 // addTopicOverview adds the figures, the charts and the applications of a topic.
 func (v *pageRequest) addTopicOverview(p *topicPage, t *topicMetadata) error {
+	isMoving := v.movingTest()
 	for _, part := range t.partitions { // all of them, also those beyond the first page
 		switch {
 		case part.Leader < 0:
 			p.Leaderless++
+		case len(part.ISR) < len(part.Replicas) && isMoving(t.name, part.Partition):
+			p.Moving++
 		case len(part.ISR) < len(part.Replicas):
 			p.Behind++
 		}
