@@ -151,12 +151,20 @@ func TestRejectionOfAnUnreadableClientCertificateIsExplained(t *testing.T) {
 	s := mustServer(t, o)
 	pair := clientPair(t, mustIssue(t, ca, DevCertificate{CommonName: "old-ca", Client: true}))[0]
 	odd := tls.Certificate{PrivateKey: pair.PrivateKey, Certificate: [][]byte{withUnderscore(t, ca, pair.Certificate[0])}}
-	client, server := net.Pipe()
-	defer client.Close()
+	// A pipe would not do: it has no buffer, and the server sends its alert while the client is still writing.
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	go tls.Dial("tcp", listener.Addr().String(), &tls.Config{RootCAs: pool(ca.Certificate()), ServerName: "localhost", MaxVersion: tls.VersionTLS12,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &odd, nil }})
+	server, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer server.Close()
-	go tls.Client(client, &tls.Config{RootCAs: pool(ca.Certificate()), ServerName: "localhost", MaxVersion: tls.VersionTLS12,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &odd, nil }}).Handshake()
-	err := ExplainHandshake(tls.Server(server, s.Config()).Handshake())
+	err = ExplainHandshake(tls.Server(server, s.Config()).Handshake())
 	if err == nil || !strings.Contains(err.Error(), "docs/guides/security.md") || !strings.Contains(err.Error(), "PrintableString") {
 		t.Error(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -135,7 +134,7 @@ func flagError(cmd *cobra.Command, err error) error {
 		placeholder, _ := pflag.UnquoteUsage(missing.GetFlag())
 		return cmdline.Usagef("--%s needs a value: %s", missing.GetFlag().Name, placeholder)
 	case errors.As(err, &invalid):
-		if invalid.GetFlag().Value.Type() == "int" && errors.Is(err, strconv.ErrSyntax) {
+		if invalid.GetFlag().Value.Type() == "int" {
 			return cmdline.Usagef("--%s: %q is not a whole number", invalid.GetFlag().Name, invalid.GetValue())
 		}
 		return cmdline.Usagef("--%s: %v", invalid.GetFlag().Name, invalid.Unwrap())

@@ -103,7 +103,7 @@ func TestEncryptedBackupBringsBackADeletedTopic(t *testing.T) {
 	exported := t.TempDir()
 	o.run(0, "export", "--no-schemas", "--prefix", "cards", exported)
 	o.expect("barnabas.encryption", string(filesUnder(t, exported)[filepath.Join(exported, "topics.yaml")]))
-	o.expect("Unknown broker config name", o.run(1, "config", "set", "cluster", "barnabas.encrypton=true"))
+	o.expect("there is no setting barnabas.encrypton", o.run(1, "config", "set", "cluster", "barnabas.encrypton=true"))
 	o.expect("--key-file", o.run(1, "backup", dir, "cards"))
 	o.expect("a restore needs the key", o.run(0, "backup", dir, "cards", "--key-file", key))
 	o.run(0, "topic", "delete", "cards", "--execute")

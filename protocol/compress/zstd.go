@@ -152,12 +152,12 @@ const zstdWriteWindow = 2 << 20
 var zstdEncoders [zstd.SpeedBestCompression + 1]freelist.List[*zstd.Encoder] // by speed
 
 // zstdSpeed maps Kafka's levels to the library's four speeds: levels up to 2 are "fastest", 3 to 5 "default", 6 to 9 "better", and
-// higher levels "best".
+// higher levels "best". It leaves out "ultra", which needs far more time and memory than a broker can give one batch.
 func zstdSpeed(level int) zstd.EncoderLevel {
 	if level == DefaultLevel {
 		level = 3
 	}
-	return zstd.EncoderLevelFromZstd(level)
+	return min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)
 }
 
 // appendZstd appends src, compressed with zstd, to dst.

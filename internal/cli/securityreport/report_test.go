@@ -133,7 +133,7 @@ func TestReportOfAClusterWithAStoppedBroker(t *testing.T) {
 	})
 	defer a.Close()
 	began := time.Now().Truncate(time.Second)
-	if err := a.SetScram(t.Context(),
+	if err := ops.SetScram(t.Context(), a.AsClient(),
 		"alice", []ops.ScramUpsertion{{Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "a password of alice"}}, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -213,7 +213,8 @@ func (r *run) send(ctx context.Context, batch []Change) []error {
 	if r.validateOnly {
 		return forAll(batch, nil)
 	}
-	switch login := first.credential.Login; first.step {
+	login := first.credential.Login
+	switch first.step {
 	case deleteTopic:
 		return ignoring(kerr.UnknownTopicOrPartition, ops.DeleteTopics(ctx, client, each(batch, (*Change).topicRef))...)
 	case createDeny, createAllow:

@@ -277,7 +277,7 @@ func TestControllerThatCannotAuditChangesNothing(t *testing.T) {
 	s, _ := c.start(t, 0)
 	asNode := " -C " + clientFile(t, "node")
 	c.wantCommand(t, "cluster quorum"+asNode, 0, "leader")
-	c.wantCommand(t, "config set cluster log.retention.ms=3600000"+asNode, 1, "cannot change settings")
+	c.wantCommand(t, "config set cluster log.retention.ms=3600000 --execute"+asNode, 1, "cannot change settings")
 	if values := s.Store().Image().Config(metadata.BrokerResource, ""); values["log.retention.ms"] != "" {
 		t.Errorf("the settings have changed: %v", values)
 	}

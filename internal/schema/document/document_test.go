@@ -20,7 +20,8 @@ func FuzzParse(f *testing.F) {
 		e := json.NewEncoder(&theirs)
 		e.SetEscapeHTML(false)
 		e.Encode(text)
-		if ours.String()+"\n" != theirs.String() {
+		// For an invalid byte we write the escape of U+FFFD, and the reference writes that character.
+		if same := strings.NewReplacer(`\ufffd`, "\ufffd").Replace; same(ours.String())+"\n" != same(theirs.String()) {
 			t.Errorf("written as %s, want %s", &ours, &theirs)
 		}
 		v, err := Parse(text, Options{}.NewBudget())

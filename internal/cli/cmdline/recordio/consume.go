@@ -330,7 +330,7 @@ func Consume(e *session.Env, o ConsumeOptions) (int64, error) {
 		return 0, err
 	}
 	c.explainWait()
-	toScan := search.CountOffsets(c.ranges)
+	toScan, marked := search.CountOffsets(c.ranges), c.cl.MarkedOffsets
 	switch {
 	case o.Group == "":
 		err = c.scan(e.Ctx, c.printChunk)
@@ -339,14 +339,14 @@ func Consume(e *session.Env, o ConsumeOptions) (int64, error) {
 		}
 		c.summarize()
 	case o.Exit:
-		err = c.readAssigned(assigned)
+		marked, err = assigned.marked, c.readAssigned(assigned)
 	default:
 		err = c.poll()
 	}
 	if o.Exit && e.Ctx.Err() != nil {
 		c.unread = append(c.unread, &session.Failure{What: "interrupted before the end"})
 	}
-	read, err := c.finish(err)
+	read, err := c.finish(err, marked)
 	if err == nil {
 		c.explainEmptyOutput(toScan)
 	}
@@ -377,14 +377,14 @@ func Follow(e *session.Env, o FollowOptions, write func([]byte, *kgo.Record) ([]
 	if err := Ping(e, c.cl); err != nil {
 		return 0, session.WrapFailure(err, "cannot read records")
 	}
-	return c.finish(c.poll())
+	return c.finish(c.poll(), c.cl.MarkedOffsets)
 }
 
 // finish commits the marked records, and returns the result of the run. err is what has ended the reading, and the commit is then
 // left to the end of the membership.
-func (c *consumer) finish(err error) (int64, error) {
+func (c *consumer) finish(err error, marked func() groupOffsets) (int64, error) {
 	if err == nil && c.o.Group != "" {
-		err = c.commit(c.cl.MarkedOffsets())
+		err = c.commit(marked())
 	}
 	if incomplete, isIncomplete := errors.AsType[*session.IncompleteError](err); isIncomplete && len(c.unread) > 0 {
 		err = &session.Failure{What: incomplete.Message} // its exit code would hide the other errors

@@ -17,9 +17,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+// groupOffsets are offsets to commit, by topic and partition.
+type groupOffsets = map[string]map[int32]kgo.EpochOffset
+
 // groupOptions returns the client options that every member of consume has. forget is called with the partitions that the member
-// no longer has.
-func (c *consumer) groupOptions(forget func(map[string][]int32)) []kgo.Opt {
+// no longer has, and returns the offsets of all that was printed before.
+func (c *consumer) groupOptions(forget func(*kgo.Client, map[string][]int32) groupOffsets) []kgo.Opt {
 	start := kgo.NewOffset().AtEnd()
 	if c.o.FromBeginning {
 		start = kgo.NewOffset().AtStart()
@@ -28,10 +31,9 @@ func (c *consumer) groupOptions(forget func(map[string][]int32)) []kgo.Opt {
 		// The start is for a partition without a committed offset. If retention has passed that offset, all stored records are unread.
 		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.OnPartitionsAssigned(c.noteAssigned),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { forget(lost) }),
+		kgo.OnPartitionsLost(func(_ context.Context, cl *kgo.Client, lost map[string][]int32) { forget(cl, lost) }),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, cl *kgo.Client, revoked map[string][]int32) {
-			forget(revoked)
-			_ = ops.CommitAsMember(ctx, cl, c.o.Group, cl.MarkedOffsets()) // after a failure, the next owner only reads records again
+			_ = ops.CommitAsMember(ctx, cl, c.o.Group, forget(cl, revoked)) // after a failure, the next owner only reads records again
 		}),
 	}
 }
@@ -46,7 +48,11 @@ func (c *consumer) followOptions() []kgo.Opt {
 		}
 		return offsets, nil
 	}
-	opts := append(c.groupOptions(c.positions.noteRevoked), kgo.AdjustFetchOffsetsFn(noteCommitted))
+	forget := func(cl *kgo.Client, partitions map[string][]int32) groupOffsets {
+		c.positions.noteRevoked(partitions)
+		return cl.MarkedOffsets()
+	}
+	opts := append(c.groupOptions(forget), kgo.AdjustFetchOffsetsFn(noteCommitted))
 	if c.o.Wait > 0 {
 		opts = append(opts, readFromLeaders())
 	}
@@ -127,7 +133,7 @@ func (c *consumer) checkJoinsInTime(began time.Time) error {
 }
 
 // commit commits offsets, also after Ctrl-C.
-func (c *consumer) commit(offsets map[string]map[int32]kgo.EpochOffset) error {
+func (c *consumer) commit(offsets groupOffsets) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.e.Ctx), c.e.Timeout)
 	defer cancel()
 	return session.WrapFailure(ops.CommitAsMember(ctx, c.cl, c.o.Group, offsets), "cannot commit offsets of group %s", c.o.Group)

@@ -20,11 +20,15 @@ import (
 )
 
 // With --exit, a member of a group reads each of its partitions from the committed offset to the end that the partition has at the
-// assignment. The client library only keeps the membership, and commits. Its consumer could not say whether an empty poll means the
-// end, a slow link or a leader that is down. So the member reads with scan, like a run without a group.
+// assignment. The client library only keeps the membership. Its consumer could not say whether an empty poll means the end, a slow link
+// or a leader that is down. So the member reads with scan, like a run without a group. It also keeps the offsets to commit itself,
+// because the library ignores marks for partitions that it does not read.
 
 // settlePause is the time between two looks at a group that is rebalancing.
 const settlePause = 100 * time.Millisecond
+
+// commitInterval is the time between two commits of a long run, as with the library's automatic commits.
+const commitInterval = 5 * time.Second
 
 // assignment has the partitions of a member with --exit. The goroutines of the client library change it too.
 type assignment struct {
@@ -32,11 +36,14 @@ type assignment struct {
 	mu        sync.Mutex
 	owned     map[protocol.TopicPartition]bool
 	unlisted  map[protocol.TopicPartition]int64 // the owned partitions that have no range yet, with their committed offsets or positions
+	marks     map[protocol.TopicPartition]int64 // the offsets after the printed records, by owned partition
+	committed time.Time                         // when the last periodic commit ended
 	interrupt context.CancelFunc                // ends the context of the last call of watch
 }
 
 func newAssignment() *assignment {
-	return &assignment{owned: map[protocol.TopicPartition]bool{}, unlisted: map[protocol.TopicPartition]int64{}, interrupt: func() {}}
+	return &assignment{owned: map[protocol.TopicPartition]bool{}, unlisted: map[protocol.TopicPartition]int64{},
+		marks: map[protocol.TopicPartition]int64{}, committed: time.Now(), interrupt: func() {}}
 }
 
 // add takes the offsets that the library has fetched for new partitions. It returns none, so that the library reads nothing.
@@ -53,17 +60,38 @@ func (a *assignment) add(_ context.Context, offsets map[string]map[int32]kgo.Off
 	return map[string]map[int32]kgo.Offset{}, nil
 }
 
-func (a *assignment) remove(partitions map[string][]int32) {
+// remove returns the marks that the member had before it has lost the partitions.
+func (a *assignment) remove(_ *kgo.Client, partitions map[string][]int32) groupOffsets {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	marked := a.markedLocked()
 	for topic, numbers := range partitions {
 		for _, n := range numbers {
 			name := protocol.TopicPartition{Topic: topic, Partition: n}
 			delete(a.owned, name)
 			delete(a.unlisted, name)
+			delete(a.marks, name)
 			a.interrupt()
 		}
 	}
+	return marked
+}
+
+func (a *assignment) marked() groupOffsets {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.markedLocked()
+}
+
+func (a *assignment) markedLocked() groupOffsets {
+	marked := groupOffsets{}
+	for name, offset := range a.marks {
+		if marked[name.Topic] == nil {
+			marked[name.Topic] = map[int32]kgo.EpochOffset{}
+		}
+		marked[name.Topic][name.Partition] = kgo.EpochOffset{Epoch: -1, Offset: offset}
+	}
+	return marked
 }
 
 // watch returns the owned partitions, those of them that are new since the last call, and a context that ends at the next change.
@@ -174,7 +202,11 @@ func (c *consumer) printAndMark(unchanged context.Context, a *assignment, p *sea
 	before := rest.Start
 	err := c.printChunk(p)
 	if rest.Start > before {
-		c.cl.MarkCommitOffsets(map[string]map[int32]kgo.EpochOffset{p.Topic: {p.Partition: {Epoch: -1, Offset: rest.Start}}})
+		a.marks[partitionOf(p.Range)] = rest.Start
+	}
+	if err == nil && time.Since(a.committed) > commitInterval {
+		_ = c.commit(a.markedLocked()) // the commit at the end reports a failure that lasts
+		a.committed = time.Now()
 	}
 	return err
 }

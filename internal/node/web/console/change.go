@@ -107,7 +107,8 @@ func (v *pageRequest) runPlan(c *plannedChange) error {
 	fingerprint, _, _ := strings.Cut(v.r.PostFormValue("confirm"), " ")
 	results, err := plan.Execute(v.ctx, v.newOpsClient(), ops.Confirmation(fingerprint))
 	c.Warnings, c.Outcomes = plan.Warnings, results.Lines()
-	switch nothingDone := cmp.Or(c.nothingDone, "nothing was changed"); {
+	nothingDone := cmp.Or(c.nothingDone, "nothing was changed")
+	switch {
 	case errors.Is(err, ops.ErrUnconfirmed):
 		return inputError(nothingDone + ": read the warning, and confirm it")
 	case errors.Is(err, ops.ErrOutdated):

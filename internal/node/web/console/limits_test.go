@@ -95,7 +95,7 @@ func TestRequestSizesAreLimited(t *testing.T) {
 	}{
 		"a header":               {"GET / HTTP/1.1\r\nHost: localhost\r\nX: " + strings.Repeat("x", 21<<10), 431, ""},
 		"a login":                {form("/login", session, 8<<10+1), 400, "more than 8192 bytes"},
-		"a form without a login": {form("/new-topic", "", 8<<10+1), 400, "more than 8192 bytes"},
+		"a form without a login": {form("/login", "", 8<<10+1), 400, "more than 8192 bytes"},
 		"a form":                 {form("/new-topic", session, 2<<20+1), 400, "more than 2097152 bytes"},
 	} {
 		c := dial(t, b)

@@ -132,10 +132,10 @@ func (i *consumerInstance) seek(c *apiRequest, targets []seekTarget) error {
 			}
 		}
 	}
-	if len(to) == 0 {
-		return nil
+	if len(to) > 0 {
+		i.reader.seek(to)
 	}
-	return i.reader.seek(ctx, to)
+	return nil
 }
 
 // commitOffsets commits the offsets listed in the request, each of which names the last record processed. Without a list, it commits

@@ -148,7 +148,7 @@ func (r *reader) onLost(_ context.Context, _ *kgo.Client, partitions map[string]
 }
 
 // seek moves the positions, and the Kafka client with them. It skips partitions that the consumer no longer has.
-func (r *reader) seek(ctx context.Context, to positions) error {
+func (r *reader) seek(to positions) {
 	if !r.isSubscribed() {
 		partitions := map[string][]int32{}
 		for p := range to {
@@ -157,39 +157,13 @@ func (r *reader) seek(ctx context.Context, to positions) error {
 		r.client.RemoveConsumePartitions(partitions)
 		r.client.AddConsumePartitions(byTopic(to, r.fetchOffset))
 		r.positions.set(to, false)
-		return nil
-	}
-	if err := r.awaitFetching(ctx, to); err != nil {
-		return err
+		return
 	}
 	// SetOffsets does nothing if it is given the offset of its last call, even if an error has stopped the partition since.
 	// So the first call names another offset. The second discards whatever was fetched from there.
 	r.client.SetOffsets(byTopic(to, func(at kgo.EpochOffset) kgo.EpochOffset { return positionAt(at.Offset ^ 1) }))
 	r.client.SetOffsets(byTopic(to, unchanged))
 	r.positions.set(to, false)
-	return nil
-}
-
-// awaitFetching waits until the client of a subscription has taken over the result of onAssigned for some partitions. Until
-// then its SetOffsets skips them without an error.
-func (r *reader) awaitFetching(ctx context.Context, partitions positions) error {
-	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
-		own, fetching, isReady := r.positions.all(), r.client.CommittedOffsets(), true
-		for p := range partitions {
-			at, isOwn := own[p]
-			if _, isFetched := fetching[p.Topic][p.Partition]; isFetched || !isOwn {
-				continue
-			}
-			isReady = false
-			if at.Offset == unknownOffset {
-				return errorf(codeIllegalState, "The instance has no position in %s yet: read from it first", p)
-			}
-		}
-		if isReady {
-			return nil
-		}
-	}
-	return ctx.Err()
 }
 
 // correctPosition handles the error of a fetch that means that a position is no longer in the log. It returns other errors.
@@ -200,7 +174,8 @@ func (r *reader) correctPosition(ctx context.Context, f kgo.FetchError) error {
 		if !isOwn || (at.Offset <= loss.ResetTo && len(r.positions.unsent()) == 0) {
 			return nil
 		}
-		return r.seek(ctx, positions{p: positionAt(min(max(at.Offset, 0), loss.ResetTo))})
+		r.seek(positions{p: positionAt(min(max(at.Offset, 0), loss.ResetTo))})
+		return nil
 	}
 	if !errors.Is(f.Err, kerr.OffsetOutOfRange) {
 		return f.Err
@@ -213,10 +188,8 @@ func (r *reader) correctPosition(ctx context.Context, f kgo.FetchError) error {
 	if listed.Err == nil {
 		at = positionAt(listed.Offset)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backgroundTimeout)
-	defer cancel()
-	seekErr := r.seek(ctx, positions{p: at})
-	return cmp.Or(seekErr, listed.Err)
+	r.seek(positions{p: at})
+	return listed.Err
 }
 
 // commit commits the offsets that a function returns. For a member of a group, it calls that function again when no rebalance can

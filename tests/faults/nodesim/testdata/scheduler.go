@@ -5,7 +5,7 @@
 package runtime
 
 import (
-	"internal/runtime/math"
+	"math/bits"
 	_ "unsafe" // for go:linkname
 )
 
@@ -44,7 +44,7 @@ var sim struct {
 //
 //go:nosplit
 func simPeek() uint64 {
-	hi, lo := math.Mul64(sim.random, sim.random^0xd1342543de82ef95)
+	hi, lo := bits.Mul64(sim.random, sim.random^0xd1342543de82ef95)
 	return hi ^ lo
 }
 
