@@ -612,6 +612,53 @@ func TestYoungLogDoesNotBeginWithItsFirstRecordInTheJournal(t *testing.T) {
 	}
 }
 
+// The journal knows only the second segment. Retention or a full truncation would have written the epochs.
+func TestYoungLogWithoutEpochsBeginsAtZero(t *testing.T) {
+	batches := plainBatches(t, 7)
+	r := newRepairedReplica(t, false)
+	for _, b := range batches[:6] {
+		r.add(b)
+	}
+	noError(t, r.syncBatches())
+	r.addDurably(batches[6])
+	r.fsys.disk.Remove(r.Dir() + "/leader-epoch-checkpoint")
+	r.remove(0, segmentSuffixes...)
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	if start, damage := r.LocalStartOffset(), r.Damage(); start != 0 || len(damage) != 1 {
+		t.Errorf("the log begins at %d, with the damage %v", start, damage)
+	}
+
+	r = newRepairedReplica(t, false)
+	noError(t, r.TruncateFullyAndStartAt(5, repairTestEpoch))
+	r.addDurably(batches[5])
+	r.addDurably(batches[6])
+	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+	if start, damage := r.LocalStartOffset(), r.Damage(); start != 5 || len(damage) > 0 {
+		t.Errorf("after a full truncation the log begins at %d, with the damage %v", start, damage)
+	}
+}
+
+// The damaged records may be committed. If the log ended before them, it could lead, and the other replicas would truncate.
+func TestTruncationOfADivergedTailKeepsTheDamageBeforeIt(t *testing.T) {
+	batches := plainBatches(t, 9)
+	for _, damaged := range []int64{2, 5, 6} { // 5 begins a segment
+		for _, restarts := range []bool{false, true} {
+			source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+			r.flip(damaged, 70)
+			noError(t, r.TruncateDiverged(damaged+1, repairTestEpoch))
+			if restarts {
+				r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
+			}
+			if end := r.LogEndOffset(); end != damaged+1 || !r.IsShort() {
+				t.Fatalf("with damage at %d the log ends at %d, and has the damage %v", damaged, end, r.Damage())
+			}
+			r.add(batches[damaged+1])
+			noError(t, r.repairFrom(source, OffsetRange{damaged, damaged + 1}))
+			r.want(batches[:damaged+2]...)
+		}
+	}
+}
+
 // The log is so young that only the journal knows where it began.
 func TestFirstSegmentThatOnlyTheJournalKnowsIsNotTakenForDeleted(t *testing.T) {
 	batches := plainBatches(t, 7)

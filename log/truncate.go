@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
@@ -18,7 +19,21 @@ import (
 // Only a follower's log is truncated. leaderEpoch is the epoch of the leader whose log was compared with this one. It must
 // be the epoch of the log's current role, otherwise the error is [ErrStaleLeaderEpoch]. [Log.DivergingOffset] returns the
 // offset to truncate to.
+//
+// If the records just before offset are damaged, they are removed too, and the log ends before them.
 func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
+	return l.truncate(offset, leaderEpoch, false)
+}
+
+// TruncateDiverged is [Log.TruncateTo] for a follower that removes what its leader lacks. Damage just before offset stays as a hole, for a
+// repair to fill. Those records may be committed. If the log ended before them, it would pass for complete, and as the next leader it would
+// make the other replicas truncate their copies.
+func (l *Log) TruncateDiverged(offset int64, leaderEpoch int32) error {
+	_, err := l.truncate(offset, leaderEpoch, true)
+	return err
+}
+
+func (l *Log) truncate(offset int64, leaderEpoch int32, keepsHole bool) (bool, error) {
 	if offset < 0 {
 		return false, fmt.Errorf("truncate %v: offset %d is negative", l.partition, offset)
 	}
@@ -48,7 +63,7 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 		epochs.TruncateFromEnd(end)
 		return false, nil
 	}
-	err = l.truncateLocked(offset)
+	err = l.truncateLocked(offset, keepsHole)
 	end := l.logEndOffset.Load()
 	if l.rest != nil { // the truncation will be finished later and may not have lowered the end yet
 		end = min(end, offset)
@@ -88,7 +103,7 @@ func (l *Log) pauseCleanerForTruncation(offset int64) (done func()) {
 	}
 }
 
-func (l *Log) truncateLocked(offset int64) error {
+func (l *Log) truncateLocked(offset int64, keepsHole bool) error {
 	segments := *l.segments.Load()
 	if segments[0].baseOffset > offset {
 		return l.truncateFullyLocked(offset)
@@ -98,11 +113,20 @@ func (l *Log) truncateLocked(offset int64) error {
 		return err
 	}
 	keep := segments.floor(offset) + 1
-	offset, size, err := l.findCut(segments[keep-1], offset)
+	intactEnd, size, err := l.findCut(segments[keep-1], offset)
 	if err != nil {
 		return err
 	}
-	t := &truncation{log: l, offset: offset, size: size, producers: producers, removed: segments[keep:], kept: segments[keep-1],
+	if !keepsHole {
+		offset = intactEnd
+	}
+	if intactEnd < offset {
+		path := segments[keep-1].path(l.Dir(), logSuffix)
+		if err := l.noteDamage(Damage{From: intactEnd, To: offset, File: path, Cause: "a truncation has found no intact batch there"}); err != nil {
+			return err
+		}
+	}
+	t := &truncation{log: l, offset: offset, intactEnd: intactEnd, size: size, producers: producers, removed: segments[keep:], kept: segments[keep-1],
 		committed: offset < l.HighWatermark()}
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
@@ -124,8 +148,8 @@ func (l *Log) truncateLocked(offset int64) error {
 	return l.finishOrGoOfflineLocked("truncate", t.finish)
 }
 
-// findCut returns the offset and the size to truncate a segment to. The offset is normally the given one. If that lies in damage, the
-// log must end where the last intact batch ends, so that the follower fetches all that is removed.
+// findCut returns the offset and the size to truncate a segment to. The offset is normally the given one. If that lies in damage or
+// just after it, findCut returns the end of the last intact batch.
 func (l *Log) findCut(s *segment, offset int64) (end, size int64, err error) {
 	if offset == s.baseOffset || s.size.Load() == 0 {
 		return offset, 0, nil
@@ -173,6 +197,7 @@ func (l *Log) findCut(s *segment, offset int64) (end, size int64, err error) {
 type truncation struct {
 	log       *Log
 	offset    int64
+	intactEnd int64 // below offset if the log is to end with a hole
 	producers *producer.StateManager
 	removed   segmentList // segments whose files have yet to be deleted
 	kept      *segment    // the last segment that remains
@@ -196,14 +221,23 @@ func (t *truncation) finish() error {
 	if err := t.producers.RemoveSnapshotsAfter(t.offset); err != nil {
 		return err
 	}
+	// A new segment begins behind a hole, as at a start. Its name shows the next start how far the log went.
+	segments := *l.segments.Load()
+	if t.intactEnd < t.offset && segments.active() == t.kept {
+		s, err := l.newSegmentLocked(l.Config(), t.offset, l.manager.nowMs())
+		if err != nil {
+			return err
+		}
+		l.setSegmentsLocked(append(slices.Clip(segments), s))
+	}
 	// The later segments must be gone for good before this one is truncated, or a power cut could leave a hole before them.
 	if err := l.syncLogDir(); err != nil {
 		return err
 	}
-	if err := l.truncateSegmentLocked(t.kept, t.offset, t.size); err != nil {
+	if err := l.truncateSegmentLocked(t); err != nil {
 		return err
 	}
-	end, err := l.endOfSegment(t.kept)
+	end, err := l.endOfSegment(l.segments.Load().active())
 	l.missing = t.offset - end
 	if isCorruptBatch(err) {
 		l.missing, err = -1, nil
@@ -320,18 +354,19 @@ func (l *Log) syncAndVoidJournalLocked() error {
 	return journal.voidLogRecords(l)
 }
 
-// truncateSegmentLocked truncates a segment's files and prepares the segment for appends. pos is the file position of the batch
-// that contains offset.
-func (l *Log) truncateSegmentLocked(s *segment, offset, pos int64) error {
+// truncateSegmentLocked truncates the files of the last segment that remains, and prepares it for appends. The transaction index keeps
+// its entries for a hole.
+func (l *Log) truncateSegmentLocked(t *truncation) error {
+	s, pos := t.kept, t.size
 	o, x, err := l.openForAppendLocked(s)
 	if err != nil {
 		return err
 	}
-	if err := truncateIndexes(x, s, offset); err != nil {
+	if err := truncateIndexes(x, s, t.intactEnd); err != nil {
 		return err
 	}
-	if t := s.txnIndex.Load(); t != nil {
-		if err := t.TruncateTo(offset); err != nil {
+	if aborts := s.txnIndex.Load(); aborts != nil {
+		if err := aborts.TruncateTo(t.offset); err != nil {
 			return err
 		}
 	}
@@ -469,6 +504,11 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		if err := l.clearDamage(0, math.MaxInt64); err != nil {
 			return err
 		}
+		// Without a file of epochs, a start takes the offsets below the first segment for lost; see logLoad.replaceMissingFirstSegment.
+		epochs.Reset()
+		if err := l.deferFlushIfDiskFull(l.writeEpochs(true)); err != nil {
+			return err
+		}
 		s, err := l.newSegmentLocked(l.config.Load(), offset, l.manager.nowMs())
 		if err != nil {
 			return err
@@ -481,7 +521,6 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		l.logStartOffset.Store(offset)
 		l.missing = 0
 		l.gapsBelow.Store(0)
-		epochs.Clear()
 		l.highWatermark.Store(offset)
 		l.updateFirstUnstableLocked()
 		return l.commitTruncationLocked(committed)

@@ -167,7 +167,7 @@ func (p *Partition) truncateFollowerLog(l *log.Log, to int64, leaderEpoch int32)
 				"partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "records", acknowledgedEnd-to, "savedTo", path)
 		}
 	}
-	_, err := l.TruncateTo(to, leaderEpoch)
+	err := l.TruncateDiverged(to, leaderEpoch)
 	if err == nil {
 		p.acknowledgedEnd.CompareAndSwap(acknowledgedEnd, min(acknowledgedEnd, to))
 	}

@@ -345,3 +345,6 @@ func (c *EpochCache) TruncateFromStart(startOffset int64) bool {
 
 // Clear removes all epochs.
 func (c *EpochCache) Clear() { c.SetEntries(nil) }
+
+// Reset is like Clear, but the next [EpochCache.Write] writes the file even if the cache has always been empty.
+func (c *EpochCache) Reset() { c.entries.Store(new([]EpochEntry)) }
