@@ -51,6 +51,7 @@ func fill(cache *peers.Cache, kind peers.Kind, dir string, script *script) (*lef
 		"log.cleaner.enable": "false", "log.retention.check.interval.ms": "3600000", "log.retention.hours": "-1",
 		"log.segment.delete.delay.ms": "100", "auto.create.topics.enable": "false", "offsets.topic.num.partitions": "1",
 		"log.index.interval.bytes": "1024", "barnabas.admin.listener": "", "log.roll.jitter.ms": "0",
+		"log.initial.task.delay.ms": "3600000", // on a busy machine, the script outlasts the 30 seconds before the first retention
 	}
 	b, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: dir, Config: still})
 	if err != nil {

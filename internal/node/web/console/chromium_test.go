@@ -164,7 +164,8 @@ func (p *tab) waitFor(condition string) {
 // leave does something that loads another page, and waits for that page.
 func (p *tab) leave(script string) {
 	p.t.Helper()
-	p.evaluate("window.left = true; " + script + "; 0")
+	// The browser can keep a page with its variables, and show it again after history.back().
+	p.evaluate("window.left = true; addEventListener('pageshow', e => { window.left &&= !e.persisted }); " + script + "; 0")
 	p.waitFor("!window.left && location.href != 'about:blank'")
 }
 
