@@ -207,11 +207,12 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 	if knowsStart {
 		start = max(start, entries[0].StartOffset)
 	}
-	// After a power cut it may have neither. Retention and a full truncation write the file of epochs, so a log without that file still
-	// has all its offsets. The journal must know the log, because segments that were copied by hand lack the file too.
-	if len(entries) == 0 && len(r.segments) > 0 && len(r.journaled)+len(r.syncNotes) > 0 {
+	// After a crash it may have neither. Retention and a full truncation write the file of epochs, so a log without that file has deleted
+	// nothing yet. Segments that were copied by hand lack the file too, but they come without a topic id, or after a clean shutdown.
+	if len(entries) == 0 && len(r.segments) > 0 {
 		first := r.segments[0].baseOffset
-		knowsStart = (!r.hasEpochs && r.recoveryPoint < first) || (len(r.journaled) > 0 && r.journaled[0].offset < first)
+		wasNeverFlushed := !r.clean && !r.hasEpochs && r.recoveryPoint < first && !l.TopicID().IsZero()
+		knowsStart = wasNeverFlushed || (len(r.journaled) > 0 && r.journaled[0].offset < first)
 	}
 	// After a crash, the epochs may lag behind retention. A file that retention has renamed shows that. It stays until the start has
 	// written the epochs, because another crash may come first.

@@ -612,15 +612,13 @@ func TestYoungLogDoesNotBeginWithItsFirstRecordInTheJournal(t *testing.T) {
 	}
 }
 
-// The journal knows only the second segment. Retention or a full truncation would have written the epochs.
+// Neither the journal nor a progress note knows the log. Retention or a full truncation would have written the epochs.
 func TestYoungLogWithoutEpochsBeginsAtZero(t *testing.T) {
 	batches := plainBatches(t, 7)
 	r := newRepairedReplica(t, false)
-	for _, b := range batches[:6] {
+	for _, b := range batches {
 		r.add(b)
 	}
-	noError(t, r.syncBatches())
-	r.addDurably(batches[6])
 	r.fsys.disk.Remove(r.Dir() + "/leader-epoch-checkpoint")
 	r.remove(0, segmentSuffixes...)
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
