@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -355,6 +356,9 @@ func (r *segmentRecovery) checkBatch(o *openSegment, scan *batchScanner, next in
 		}
 		return &CorruptBatchError{Path: o.path, Pos: h.pos, Err: fmt.Errorf("%w: %w", errBatchOffsets, errOverlap)}
 	}
+	if err := r.checkAgainstJournal(scan, next); err != nil {
+		return err
+	}
 	trusted := h.end() <= r.trustedPos || h.lastOffset < r.trustedOffset
 	if !trusted {
 		scan.whole = true // all following batches need their checksum verified too
@@ -373,6 +377,25 @@ func (r *segmentRecovery) checkBatch(o *openSegment, scan *batchScanner, next in
 		_, err = r.verifyChecksum(scan)
 	}
 	return err
+}
+
+// checkAgainstJournal returns an error if a batch follows a gap, and the journal has the same batch at the beginning of that gap. Its
+// base offset is then damaged. If no intact batch follows, nothing else shows that, and its records would take the offsets of others.
+func (r *segmentRecovery) checkAgainstJournal(scan *batchScanner, next int64) error {
+	h := &scan.header
+	if _, isJournaled := r.load.journaledEpochs[next]; !isJournaled || h.baseOffset == next || r.badTail != nil || !r.load.mayRestoreAt(next) {
+		return nil
+	}
+	b, err := scan.batchBytes(&r.buf)
+	if err != nil {
+		return err
+	}
+	const baseOffsetSize = 8
+	lost := findLostBatches(r.load.journaled, next, r.limit)
+	if len(lost.batches) > 0 && bytes.Equal(lost.batches[0][baseOffsetSize:], b[baseOffsetSize:]) {
+		return offsetConflictError(scan.path, h, "the journal has it at", next)
+	}
+	return nil
 }
 
 // checkAgainstNextBatch compares a batch with what follows it. This finds two kinds of damage that would otherwise be missed: a

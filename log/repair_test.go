@@ -657,6 +657,19 @@ func TestTruncationOfADivergedTailKeepsTheDamageBeforeIt(t *testing.T) {
 	}
 }
 
+// No later header contradicts the raised offset, but the journal has the same batch at its true offset.
+func TestJournalOverrulesARaisedOffset(t *testing.T) {
+	batches := plainBatches(t, 4)
+	r := newRepairedReplica(t, false)
+	for _, b := range batches {
+		r.addDurably(b)
+	}
+	r.change(3, OffsetRange{}, func(f File, pos int64) { f.Truncate(pos + 5) })
+	r.change(2, OffsetRange{}, func(f File, pos int64) { f.WriteAt([]byte{3}, pos+7) })
+	r.start(r.fsys.disk.AfterKill(), "boot-2")
+	r.want(batches...)
+}
+
 // The log is so young that only the journal knows where it began.
 func TestFirstSegmentThatOnlyTheJournalKnowsIsNotTakenForDeleted(t *testing.T) {
 	batches := plainBatches(t, 7)
