@@ -50,7 +50,7 @@ func TestConsumeReadsAllOrSaysWhatItLeavesOut(t *testing.T) {
 	t.Parallel()
 	oneBroker(t, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1").runCases(map[string]func(*operator, string){
 		"slow": checkSlowLink, "deleted": checkDeletedOffsets, "beyond": checkOffsetBeyondTheEnd, "aborted": checkAbortedRecords,
-		"open": checkOpenTransaction, "probe": checkFailedProbe, "members": checkSeveralMembers,
+		"open": checkOpenTransaction, "probe": checkFailedProbe, "members": checkSeveralMembers, "starts": checkUncommittedPartitions,
 	})
 }
 
@@ -66,6 +66,21 @@ func checkSlowLink(o *operator, name string) {
 		o.brokers[0].AddRule(brokertest.Rule{API: "Fetch", ClientID: client, Count: 1, Delay: 3 * time.Second})
 		o.expectRun("consume slow --from-beginning --exit --wait 500ms -X client.id="+client+" "+flags, 3, "", "not read: slow-0 from offset 0 on")
 	}
+}
+
+// Each run of a group must go on where the last one began, even if that one has read nothing in the partition.
+func checkUncommittedPartitions(o *operator, name string) {
+	o.run(0, "topic", "create", name, "-p", "2")
+	o.run(0, "produce", name, "-p", "0", "old")
+	o.expectRun("consume starts -g starts-exits --exit", 0, "", "")
+	o.expectRun("consume starts -g starts-waits --wait 200ms", 0, "", "")
+	o.expectRun("consume starts -g starts-early --exit --from-beginning", 0, "old", "")
+	o.run(0, "produce", name, "-p", "1", "new")
+	for _, group := range []string{"exits", "waits", "early"} {
+		o.expectRun("consume starts --exit -g starts-"+group, 0, "new", "")
+	}
+	o.expect("skips up to 2 records", o.run(0, "group", "reset-offsets", "starts-late", "-t", name, "--to-latest"))
+	o.expectRun("consume starts -p 0 --since 1960-01-01T00:00:00Z --exit", 0, "old", "")
 }
 
 func checkDeletedOffsets(o *operator, name string) {

@@ -63,9 +63,9 @@ func reference() []byte {
 			common = flags
 			usage += " [common flags]"
 		}
-		fmt.Fprintf(&commands, "\n```\n%s\n%s```\n", usage, selectFlags(cmd, false).FlagUsages())
+		fmt.Fprintf(&commands, "\n```\n%s\n%s```\n", usage, cli.FlagUsages(selectFlags(cmd, false)))
 	})
-	return fmt.Appendf(nil, "\n## Reference\n\nThe common flags are:\n\n```\n%s```\n%s", common.FlagUsages(), commands.Bytes())
+	return fmt.Appendf(nil, "\n## Reference\n\nThe common flags are:\n\n```\n%s```\n%s", cli.FlagUsages(common), commands.Bytes())
 }
 
 // selectFlags returns a command's common flags or its own flags, without --help.

@@ -32,7 +32,7 @@ func groupResetCommand() *command {
 				return nil
 			})
 			f.NotEmpty()
-			f.Bool(&o.allTopics, "all-topics", 0, "all partitions of the topics for which the group has committed offsets")
+			f.Bool(&o.allTopics, "all-topics", 0, "all topics for which the group has committed offsets")
 			f.Add("to", 0, "WHERE", "start, end or a Unix time, as in rpk; without topics it means --all-topics", func(s string) error {
 				o.isSeek = true
 				return seekTo(&o.ResetOptions, s)

@@ -36,6 +36,20 @@ func showHelp(parent *cobra.Command, path []string) error {
 	return cmd.Help()
 }
 
+// FlagUsages lists flags as the help does. pflag would show each switch of its own type as --name[=true|false], and ours without that.
+func FlagUsages(flags *pflag.FlagSet) string {
+	shown := pflag.NewFlagSet("", pflag.ContinueOnError)
+	shown.SortFlags = flags.SortFlags
+	flags.VisitAll(func(f *pflag.Flag) {
+		plain := *f
+		if f.Value.Type() == "bool" {
+			plain.Value = struct{ pflag.Value }{f.Value} // hides the method by which pflag knows that type
+		}
+		shown.AddFlag(&plain)
+	})
+	return shown.FlagUsages()
+}
+
 func writeHelp(w io.Writer, cmd *cobra.Command) {
 	path := cmd.CommandPath()
 	if cmd.HasSubCommands() {
@@ -48,7 +62,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 	}
 	if !cmd.HasSubCommands() {
 		writeExamples(w, path)
-		fmt.Fprintf(w, "\nFlags:\n%s", cmd.Flags().FlagUsages())
+		fmt.Fprintf(w, "\nFlags:\n%s", FlagUsages(cmd.Flags()))
 		return
 	}
 	rest := subcommandNames(cmd)

@@ -88,6 +88,26 @@ func TestRestoreAndCopyKeepRecordsOrStop(t *testing.T) {
 	to.expectRun("consume existing --from-beginning --exit", 0, "", "have expired")
 }
 
+func TestRestoreStopsAtOtherLossesInAnExistingTopic(t *testing.T) {
+	t.Parallel()
+	from, to := oneBroker(t), oneBroker(t)
+	from.run(0, "topic", "create", "ledger", "-c", "retention.ms=-1")
+	from.run(0, "produce", "ledger", "--timestamp", "-2d", "-K", ":", "k:1", "k:2")
+	to.run(0, "topic", "create", "compacted", "-c", "cleanup.policy=compact")
+	to.expect("cleanup.policy=compact in the target", to.run(1, "restore", from.backup("ledger"), "ledger", "--as", "compacted", "-x"))
+
+	// The records begin in a segment that the topic has already, so no whole segment of slack is left.
+	to.run(0, "topic", "create", "small", "-c", "retention.ms=-1", "-c", "retention.bytes=10")
+	to.run(0, "produce", "small", "first")
+	from.run(0, "produce", "small", "more than ten bytes")
+	from.expect("retention.bytes=10 in the target", from.run(1, "copy", "small", "--to", to.bootstrap, "--append"))
+
+	// The restore itself brings the default that would delete the records.
+	from.run(0, "config", "set", "cluster", "log.retention.ms=3600000")
+	to.run(0, "topic", "create", "ledger")
+	to.expect("retention.ms=3600000 in the target", to.run(1, "restore", from.backup("ledger"), "-x"))
+}
+
 func TestRestoreAndCopyKeepTheTimesOfAppends(t *testing.T) {
 	t.Parallel()
 	from, to := oneBroker(t), oneBroker(t, "log.message.timestamp.type=LogAppendTime")

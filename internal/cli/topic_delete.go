@@ -236,7 +236,8 @@ func describeKeeping(d adminapi.DeletedTopic) string {
 	case d.ID == "" || d.IsLost:
 		return "it cannot be undeleted"
 	case d.Incomplete > 0:
-		return "it cannot come back in full: no running broker has kept the files of " + ops.FormatCount(d.Incomplete, "partition") + remote
+		return "no running broker has the files of " + ops.FormatCount(d.Incomplete, "partition") +
+			", so it can come back in full only if a broker that has them returns in time" + remote
 	}
 	return "it can be undeleted until " + formatTimestamp(d.LocalExpiryMs) + ", unless a disk runs short" + remote
 }

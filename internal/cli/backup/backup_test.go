@@ -194,7 +194,7 @@ func TestInterruptedRestoreLosesAndDoublesNoRecord(t *testing.T) {
 		for _, r := range readAll(t, c, "orders") {
 			fmt.Fprintln(&b, r.Partition, r.Offset, r.Timestamp.UnixMilli(), len(r.Value), r.Headers)
 		}
-		settings, err := c.topicSettings(t.Context(), "orders")
+		settings, err := c.topicSettings(t.Context(), "orders", nil)
 		must(t, err)
 		offsets, err := new(offsetReader).read(t.Context(), c, "orders")
 		must(t, err)

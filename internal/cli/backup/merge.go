@@ -216,7 +216,7 @@ func (m *Merge) appendSaved(ctx context.Context, partitioner replay.Partitioner)
 	}
 	defer target.Client.Close()
 	t := &transfer{Topic: m.Saved}
-	if t.settings, err = target.topicSettings(ctx, m.topic); err != nil {
+	if t.settings, err = target.topicSettings(ctx, m.topic, nil); err != nil {
 		return result, err
 	}
 	rule := MergeRule{From: m.Saved.Partitions, To: int32(len(m.From)), IsCompacted: m.IsCompacted || t.isCompacted(), Partitioner: partitioner}

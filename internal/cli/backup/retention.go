@@ -82,15 +82,7 @@ func (t *transfer) planNewTopic(ctx context.Context, target *Cluster, defaults m
 	if t.settings, err = target.previewTopic(ctx, &t.Topic, t.settingsWith()); err != nil {
 		return err
 	}
-	for brokerKey, value := range defaults {
-		key := ops.RetentionKeyOf(brokerKey)
-		if brokerKey == "log."+timestampType {
-			key = timestampType
-		}
-		if _, isOwn := t.Settings[key]; key != "" && !isOwn {
-			t.settings[key] = value
-		}
-	}
+	applyDefaults(t.settings, t.Settings, defaults)
 	if t.summary.records == 0 {
 		minMs = 0
 	}
@@ -100,6 +92,19 @@ func (t *transfer) planNewTopic(ctx context.Context, target *Cluster, defaults m
 	maps.Copy(t.settings, t.retention)
 	_, err = target.previewTopic(ctx, &t.Topic, t.settingsWith(t.retention)) // a tenant's rules, for example, can limit the retention
 	return err
+}
+
+// applyDefaults changes the settings in force for a topic as new defaults for all brokers will. own has the topic's own settings.
+func applyDefaults(settings, own, defaults map[string]string) {
+	for brokerKey, value := range defaults {
+		key := ops.RetentionKeyOf(brokerKey)
+		if brokerKey == "log."+timestampType {
+			key = timestampType
+		}
+		if _, isOwn := own[key]; key != "" && !isOwn {
+			settings[key] = value
+		}
+	}
 }
 
 // limit returns a numeric setting in the target. A negative number means that there is no limit, or that it is not known.
@@ -126,6 +131,9 @@ func (t *transfer) findLoss(ctx context.Context, now time.Time) (*loss, error) {
 	}
 	if t.targetReplacesTimestamps() {
 		return &loss{key: timestampType, effect: "would replace the timestamps of its records", cure: createTime}, nil
+	}
+	if inSource := cmp.Or(t.Settings[cleanupPolicy], t.Inherited[cleanupPolicy]); t.exists && t.isCompacted() && !strings.Contains(inSource, "compact") {
+		return &loss{key: cleanupPolicy, effect: "would keep only the last of its records for each key", cure: "delete"}, nil
 	}
 	if !strings.Contains(t.settings[cleanupPolicy], "delete") {
 		return nil, nil
@@ -161,13 +169,13 @@ func (t *transfer) lossError(l *loss, now time.Time) *Error {
 // exceedsRetentionBytes estimates whether the records of a partition are so large that retention.bytes deletes some.
 //
 // A broker deletes only whole segments, and only if the rest still has retention.bytes. So the limit must be exceeded by a segment.
-// That can be tiny if the timestamps are further apart than segment.ms.
+// That can be tiny if the timestamps are further apart than segment.ms, or if the first records complete a segment that the topic has.
 func (t *transfer) exceedsRetentionBytes(ctx context.Context) (bool, error) {
 	limit := t.limit(retentionBytes)
 	if limit < 0 {
 		return false, nil
 	}
-	if rollsByTime := t.summary.newest-t.summary.oldestStamped > t.limit("segment.ms"); limit > 0 && !rollsByTime {
+	if rollsByTime := t.summary.newest-t.summary.oldestStamped > t.limit("segment.ms"); limit > 0 && !rollsByTime && !t.isAppended {
 		limit += max(t.limit("segment.bytes"), 0)
 	}
 	exceeds := func(sizes map[int32]int64) bool {

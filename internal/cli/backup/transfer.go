@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
@@ -35,11 +36,12 @@ type transfer struct {
 	summary sourceSummary // set by scanSource
 
 	// Set by check.
-	exists    bool
-	settings  map[string]string // the settings in force in the target, defaults included
-	retention map[string]string // see retentionForNewTopic
-	raised    map[string]string // see raiseLimits
-	present   map[int32]int64   // by partition: how many of the source's records the target has
+	exists     bool
+	isAppended bool              // the target has other records
+	settings   map[string]string // the settings in force in the target, defaults included
+	retention  map[string]string // see retentionForNewTopic
+	raised     map[string]string // see raiseLimits
+	present    map[int32]int64   // by partition: how many of the source's records the target has
 }
 
 // sourceSummary is what the checks need to know about the records of a source.
@@ -100,7 +102,7 @@ func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, ther
 		}
 		return t.cannotWriteError(fmt.Sprintf("the number of partitions is %d in the source, and %d in the target", t.Partitions, len(there.Partitions)))
 	default:
-		t.settings, err = target.topicSettings(ctx, t.Name)
+		t.settings, err = target.topicSettings(ctx, t.Name, defaults)
 	}
 	if err != nil {
 		return err
@@ -141,6 +143,7 @@ func (t *transfer) checkExistingRecords(ctx context.Context, target *Cluster) er
 	case t.onExisting == rejectExisting:
 		return t.cannotWriteError("records have been written to it in the target cluster")
 	}
+	t.isAppended = true
 	return nil
 }
 
@@ -276,19 +279,23 @@ func (c *Cluster) previewTopic(ctx context.Context, t *Topic, settings map[strin
 	return inForce, err
 }
 
-// topicSettings returns the settings that are in force for a topic.
-func (c *Cluster) topicSettings(ctx context.Context, topic string) (map[string]string, error) {
+// topicSettings returns the settings that are in force for a topic, once the given defaults for all brokers are set.
+func (c *Cluster) topicSettings(ctx context.Context, topic string, defaults map[string]string) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	described, err := c.admin().DescribeTopicConfigs(ctx, topic)
-	settings := map[string]string{}
+	settings, own := map[string]string{}, map[string]string{}
 	for _, d := range described {
 		if d.Err != nil {
 			return nil, wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s in the target", topic)
 		}
 		for _, config := range d.Configs {
 			settings[config.Key] = config.MaybeValue()
+			if config.Source == kmsg.ConfigSourceDynamicTopicConfig {
+				own[config.Key] = config.MaybeValue()
+			}
 		}
 	}
+	applyDefaults(settings, own, defaults)
 	return settings, wrapError(err, "cannot read the settings of %s in the target", topic)
 }

@@ -33,7 +33,7 @@ func (a *Admin) ListMaxTimestampOffsets(ctx context.Context, topics ...string) (
 
 // ListOffsetsAfterMilli is kadm's, with errors as in [Admin.ListStartOffsets].
 func (a *Admin) ListOffsetsAfterMilli(ctx context.Context, ms int64, topics ...string) (kadm.ListedOffsets, error) {
-	return WithErrors(a.Client.ListOffsetsAfterMilli(ctx, ms, topics...))
+	return WithErrors(a.Client.ListOffsetsAfterMilli(ctx, max(ms, 0), topics...)) // negative timestamps have special meanings
 }
 
 // WithErrors converts the errors of the individual broker requests behind a listing into errors of the affected partitions.

@@ -67,7 +67,12 @@ func ReadLogins(ctx context.Context, client Client) *Logins {
 		}
 		l.ofNodes[values["sasl.mechanism.inter.broker.protocol"]] = true
 		l.nodePrincipals = append(l.nodePrincipals, principals(values[config.NodePrincipalsKey])...)
-		l.superUsers = append(l.superUsers, principals(values["super.users"])...)
+	}
+	if l.err == nil && len(l.nodePrincipals) == 0 && !lacksOnCluster(ctx, client, acl.Describe) {
+		// Brokers do not show super.users among their settings, and those of Apache Kafka not at all.
+		if broker, _ := adminapi.SecurityFacts.Call(ctx, client, adminapi.None{}); orZero(broker).Authorizer != nil {
+			l.superUsers = broker.Authorizer.SuperUsers
+		}
 	}
 	return l
 }
@@ -144,18 +149,19 @@ func (a access) hasAdministrator() bool {
 		candidates = append(slices.Concat(candidates, a.options.SuperUsers), auth.User(acl.Wildcard))
 		candidates = append(candidates, mapSlice(a.acls, func(b acl.Binding) auth.Principal { return auth.ParsePrincipal(b.Principal) })...)
 	}
-	var fromAnyHost []acl.Binding
+	// An address that is reserved for documentation stands for all that no ACL names.
+	hosts := []netip.Addr{netip.MustParseAddr("203.0.113.1")}
 	for _, b := range a.acls {
-		if b.Permission == acl.Allow || b.Host == acl.Wildcard {
-			b.Host = acl.Wildcard
-			fromAnyHost = append(fromAnyHost, b)
+		address, _, _ := strings.Cut(b.Host, "/")
+		if host, err := netip.ParseAddr(address); err == nil && b.Permission == acl.Allow {
+			hosts = append(hosts, host)
 		}
 	}
 	authorizer := acl.NewStandardAuthorizer(a.options)
-	authorizer.Swap(acl.NewSnapshot(slices.Values(fromAnyHost)))
+	authorizer.Swap(acl.NewSnapshot(slices.Values(a.acls)))
 	return slices.ContainsFunc(candidates, func(who auth.Principal) bool {
 		canLogIn := !slices.Contains(a.nodePrincipals, who.String()) && !slices.Contains(a.gone, who)
-		return canLogIn && authorizer.Authorize(who, netip.IPv6Loopback(), acl.Alter, acl.Cluster()).Allowed
+		return canLogIn && slices.ContainsFunc(hosts, func(host netip.Addr) bool { return authorizer.Authorize(who, host, acl.Alter, acl.Cluster()).Allowed })
 	})
 }
 

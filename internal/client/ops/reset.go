@@ -113,9 +113,7 @@ func PlanReset(ctx context.Context, client Client, g *Group, r Reset) (*ResetPla
 		if r.SkipsUnchanged && change.Offset == change.From {
 			continue
 		}
-		if p.Committed >= 0 {
-			skipped += max(0, change.Offset-p.FirstUnread())
-		}
+		skipped += max(0, change.Offset-p.FirstUnread())
 		plan.Changes = append(plan.Changes, change)
 		plan.dependOn(change.From)
 		effects = append(effects, Effect{g.ID, fmt.Sprintf("move group %s to offset %d of %s", g.ID, change.Offset, name)})

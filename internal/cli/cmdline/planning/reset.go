@@ -70,7 +70,8 @@ func (p *ResetOptions) chosenMethod() ops.Reset {
 // PlanReset selects the partitions that the flags name, and plans their new offsets.
 func PlanReset(ctx context.Context, a *ops.Admin, g *ops.Group, topics []string, o ResetOptions, stdin io.Reader) (_ *ops.ResetPlan, err error) {
 	reset := o.chosenMethod()
-	reset.OnlyCommitted = o.OnlyCommitted
+	// A script that moves a group to the end expects no commit in the other partitions, whose records the group may yet read.
+	reset.OnlyCommitted = o.OnlyCommitted || reset.Method == ops.ToLatest
 	switch {
 	case o.File != "":
 		fromFile, err := ReadResetFile(&o, stdin)

@@ -61,6 +61,7 @@ type consumer struct {
 	e       *session.Env
 	o       *ConsumeOptions
 	cl      *kgo.Client
+	started chan struct{} // closed when cl is set; a callback of the client can run before that
 	printer *search.Printer
 	out     *bufio.Writer
 
@@ -299,7 +300,7 @@ func (c *consumer) printFetches(fetches kgo.Fetches) error {
 }
 
 func newConsumer(e *session.Env, o *ConsumeOptions, printer *search.Printer) *consumer {
-	return &consumer{e: e, o: o, printer: printer, out: bufio.NewWriterSize(e.Stdout, 64<<10), positions: newPositions()}
+	return &consumer{e: e, o: o, printer: printer, out: bufio.NewWriterSize(e.Stdout, 64<<10), positions: newPositions(), started: make(chan struct{})}
 }
 
 // Consume prints records until a condition to stop holds, and returns how many it printed. It returns an error if it has left out
@@ -317,7 +318,7 @@ func Consume(e *session.Env, o ConsumeOptions) (int64, error) {
 	case o.Group == "":
 		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	case o.Exit:
-		opts = append(append(opts, c.groupOptions(assigned.remove)...), kgo.AdjustFetchOffsetsFn(assigned.add))
+		opts = append(opts, c.groupOptions(assigned.add, assigned.remove)...)
 	default:
 		opts = append(opts, c.followOptions()...)
 	}

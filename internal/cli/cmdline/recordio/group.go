@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -20,9 +23,13 @@ import (
 // groupOffsets are offsets to commit, by topic and partition.
 type groupOffsets = map[string]map[int32]kgo.EpochOffset
 
-// groupOptions returns the client options that every member of consume has. forget is called with the partitions that the member
-// no longer has, and returns the offsets of all that was printed before.
-func (c *consumer) groupOptions(forget func(*kgo.Client, map[string][]int32) groupOffsets) []kgo.Opt {
+// startOffsets are the offsets at which a member begins to read its new partitions. A negative one is a position, such as atStart.
+type startOffsets = map[string]map[int32]kgo.Offset
+
+// groupOptions returns the client options that every member of consume has. begin is called with new partitions, and returns those
+// that the client library is to read. forget is called with the partitions that the member no longer has, and returns the offsets of
+// all that was printed before.
+func (c *consumer) groupOptions(begin func(startOffsets) startOffsets, forget func(*kgo.Client, map[string][]int32) groupOffsets) []kgo.Opt {
 	start := kgo.NewOffset().AtEnd()
 	if c.o.FromBeginning {
 		start = kgo.NewOffset().AtStart()
@@ -31,6 +38,10 @@ func (c *consumer) groupOptions(forget func(*kgo.Client, map[string][]int32) gro
 		// The start is for a partition without a committed offset. If retention has passed that offset, all stored records are unread.
 		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.OnPartitionsAssigned(c.noteAssigned),
+		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, offsets startOffsets) (startOffsets, error) {
+			c.commitFirstOffsets(ctx, offsets)
+			return begin(offsets), nil
+		}),
 		kgo.OnPartitionsLost(func(_ context.Context, cl *kgo.Client, lost map[string][]int32) { forget(cl, lost) }),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, cl *kgo.Client, revoked map[string][]int32) {
 			_ = ops.CommitAsMember(ctx, cl, c.o.Group, forget(cl, revoked)) // after a failure, the next owner only reads records again
@@ -38,21 +49,52 @@ func (c *consumer) groupOptions(forget func(*kgo.Client, map[string][]int32) gro
 	}
 }
 
+// commitFirstOffsets replaces the position of each partition without a committed offset by its offset, and commits that. If the run read
+// nothing there, the next run would otherwise begin at a later end, and skip the records in between. A partition whose leader does not
+// respond keeps its position.
+func (c *consumer) commitFirstOffsets(ctx context.Context, offsets startOffsets) {
+	<-c.started
+	ctx, cancel := context.WithTimeout(ctx, c.e.Timeout)
+	defer cancel()
+	admin := ops.NewAdmin(c.cl, c.e.Timeout, c.e.Connect)
+	list := admin.ListCommittedOffsets // an open transaction may yet be committed
+	if c.o.FromBeginning {
+		list = admin.ListStartOffsets
+	} else if c.o.Isolation == ReadUncommitted {
+		list = admin.ListEndOffsets
+	}
+	listOnce := sync.OnceValues(func() (kadm.ListedOffsets, error) { return list(ctx, slices.Collect(maps.Keys(offsets))...) })
+	first := groupOffsets{}
+	for topic, partitions := range offsets {
+		first[topic] = map[int32]kgo.EpochOffset{}
+		for n, o := range partitions {
+			if o.EpochOffset().Offset >= 0 {
+				continue
+			}
+			listed, _ := listOnce() // the reading reports a failure that lasts
+			if offset, err := ListedOffset(listed, topic, n); err == nil {
+				partitions[n], first[topic][n] = kgo.NewOffset().At(offset), kgo.EpochOffset{Epoch: -1, Offset: offset}
+			}
+		}
+	}
+	_ = ops.CommitAsMember(ctx, c.cl, c.o.Group, first) // a rebalance may have begun, and the partitions are then assigned again
+}
+
 // followOptions returns the client options of a member without --exit, for which the client library fetches.
 func (c *consumer) followOptions() []kgo.Opt {
-	noteCommitted := func(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	noteCommitted := func(offsets startOffsets) startOffsets {
 		for topic, partitions := range offsets {
 			for n, o := range partitions {
 				c.positions.noteNext(protocol.TopicPartition{Topic: topic, Partition: n}, o.EpochOffset().Offset)
 			}
 		}
-		return offsets, nil
+		return offsets
 	}
 	forget := func(cl *kgo.Client, partitions map[string][]int32) groupOffsets {
 		c.positions.noteRevoked(partitions)
 		return cl.MarkedOffsets()
 	}
-	opts := append(c.groupOptions(forget), kgo.AdjustFetchOffsetsFn(noteCommitted))
+	opts := c.groupOptions(noteCommitted, forget)
 	if c.o.Wait > 0 {
 		opts = append(opts, readFromLeaders())
 	}

@@ -47,7 +47,7 @@ func newAssignment() *assignment {
 }
 
 // add takes the offsets that the library has fetched for new partitions. It returns none, so that the library reads nothing.
-func (a *assignment) add(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+func (a *assignment) add(offsets startOffsets) startOffsets {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for topic, partitions := range offsets {
@@ -57,7 +57,7 @@ func (a *assignment) add(_ context.Context, offsets map[string]map[int32]kgo.Off
 		}
 	}
 	a.interrupt()
-	return map[string]map[int32]kgo.Offset{}, nil
+	return startOffsets{}
 }
 
 // remove returns the marks that the member had before it has lost the partitions.

@@ -127,6 +127,15 @@ func TestCommandsApplyAndConsoleMakeTheSameChecks(t *testing.T) {
 	}
 }
 
+// Brokers do not show super.users among their settings.
+func TestPasswordOfASuperUserMayBeThatOfTheNodes(t *testing.T) {
+	c := startScramCluster(t, "barnabas.node.principals=")
+	if code, _, stderr := c.command("admin", "user password node --generate"); code != 1 || !strings.Contains(stderr, "if the nodes log in as") {
+		t.Errorf("exit code %d: %s", code, stderr)
+	}
+	c.must("user password viewer --generate")
+}
+
 func testSameWarnings(t *testing.T, c scramCluster, admin *person) {
 	const node = "users: [{name: node, password: {env: PASSWORD}, mechanisms: [SCRAM-SHA-512], inSuperUsers: true}]"
 	for _, tt := range []struct {
