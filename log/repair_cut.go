@@ -13,8 +13,8 @@ import (
 // cut is the part of one segment that a repair replaces: all bytes between the intact batches around the repaired offsets.
 type cut struct {
 	segment     *segment
-	size, limit int64       // the size of the segment, and the offset at which it ends
-	start, end  int64       // file positions
+	size, limit int64 // the size of the segment, and the offset at which it ends
+	start, end  int64 // file positions
 	hasBadBytes bool
 	span        OffsetRange // the offsets that the bad bytes may have held
 }

@@ -150,9 +150,9 @@ func (s *recordStream) readRecords() error {
 	for n := 1; ; n++ {
 		text, err := body.ReadValue()
 		switch {
-		case err == io.EOF && n > 1: //nolint:errorlint // only a bare io.EOF is the end of the body
+		case err == io.EOF && n > 1: // only a bare io.EOF is the end of the body
 			return nil
-		case err == io.EOF: //nolint:errorlint // only a bare io.EOF is the end of the body
+		case err == io.EOF: // only a bare io.EOF is the end of the body
 			return errorf(http.StatusBadRequest, "There are no records")
 		case err != nil && s.stopped.Err() != nil:
 			return errorf(http.StatusServiceUnavailable, "The broker is shutting down: record %d and those after it were not read", n)
