@@ -124,7 +124,7 @@ func TestReadmeShowsTheWorstRowOfTheRun(t *testing.T) {
 	}
 }
 
-func TestReadmeRunIncludesTheWorstRowOfThePerformancePage(t *testing.T) {
+func TestReadmeHasTheWorstRowOfThePerformancePage(t *testing.T) {
 	var all results
 	for _, p := range withResults(repository, performanceTables) {
 		r := savedResults(t, p)
@@ -133,7 +133,13 @@ func TestReadmeRunIncludesTheWorstRowOfThePerformancePage(t *testing.T) {
 		}
 		all.Figures = append(all.Figures, r.Figures...)
 	}
-	if worst := all.weakestRow(); !savedResults(t, readmeTable).has(worst.figure) {
-		t.Errorf("add the scenario of %q to readmeScenarios, and run -publish readme", worst.figure)
+	readme, err := os.ReadFile(filepath.Join(repository, "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	worst := all.weakestRow()
+	_, label, _ := strings.Cut(worst.label, ": ") // without its heading
+	if !savedResults(t, readmeTable).has(worst.figure) && !strings.Contains(string(readme), label) {
+		t.Errorf("add the scenario of %q to readmeScenarios and run -publish readme, or name %q below README's table", worst.figure, label)
 	}
 }
