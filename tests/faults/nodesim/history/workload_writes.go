@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // maxPlainCopies bounds how often the retries of a producer that is not idempotent store one record.
@@ -143,7 +145,10 @@ func runLeaderAcks(w *world) {
 func (t *topic) writeWithLeaderAcks(m *machine) (acks []leaderAck) {
 	epochs, epochBegan := map[int32]int32{}, map[int32]time.Time{}
 	replacedFor := func(partition int32) time.Duration {
-		state := t.site.image().Topic(t.name).Partitions[partition]
+		state := t.site.image().Partition(protocol.TopicPartition{Topic: t.name, Partition: partition})
+		if state == nil { // after a blackout, no node may have read its metadata this far
+			return 0
+		}
 		if state.Leader == m.id || state.LeaderEpoch != epochs[partition] || epochBegan[partition].IsZero() {
 			epochs[partition], epochBegan[partition] = state.LeaderEpoch, time.Now()
 		}
