@@ -50,6 +50,11 @@ test-peers: tools test-race ## tier 2: with Java, Python, Kerberos, ZooKeeper, i
 # That could miss a change, but zkstore reads everything again after each lost connection.
 RACE := -race -gcflags=github.com/hashicorp/raft=-race=false -gcflags=github.com/go-zookeeper/zk=-race=false
 
+# Go 1.27 gives those two packages allocators that do not tell the detector about reused memory, so it would report races between
+# unrelated objects. The programs that tests build keep the usual allocators, and so share the build cache with the other tiers.
+RACE_ENV := CGO_ENABLED=1 GOEXPERIMENT=nosizespecializedmalloc
+RACE     += '-exec=env -u GOEXPERIMENT'
+
 RACE_FOLDERS  := acl auth broker log metadata protocol replication zkstore internal/node/mirror internal/node/tiering
 RACE_PACKAGES := $(RACE_FOLDERS:%=./%/...)
 
@@ -59,7 +64,7 @@ RERUN := bin/gotestsum --format standard-quiet --hide-summary skipped --rerun-fa
 
 # With -short, the tests of random histories take smaller samples than in make test. With the tag invariants, no panic of a decoder is recovered.
 test-race: tools bin/gotestsum ## the part of tier 2 with the race detector; RACE_PACKAGES=./... for all
-	CGO_ENABLED=1 $(RERUN) --packages '$(RACE_PACKAGES)' -- $(TEST) $(RACE) -tags peers,invariants -short -timeout 1h
+	$(RACE_ENV) $(RERUN) --packages '$(RACE_PACKAGES)' -- $(TEST) $(RACE) -tags peers,invariants -short -timeout 1h
 
 test-long: tools ## tier 3: takes days; ONLY=PATH selects files or folders
 	tests/tier.sh run long $(ONLY) -- $(GO) test -vet=off -count=1 -p 1 -v -tags peers,long -timeout 0
