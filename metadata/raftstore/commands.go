@@ -24,6 +24,7 @@ type command[In, Out any] struct {
 	// isClientChange is true for a command that a client asks for. A stale broker rejects it. Clients expect to see the change on any
 	// broker right after the response, so that waits, for a limited time, until every live broker has applied it.
 	isClientChange bool
+	isHeartbeat    bool // see heartbeatLane
 	// isRepeatable is true if a second run does no harm. The command then goes to the next leader as soon as there is one.
 	isRepeatable bool
 	decide       func(c *decider, m *image, version int64, in In) (records, Out, error)
@@ -111,7 +112,7 @@ var (
 		decide: func(c *decider, m *image, version int64, in metadata.BrokerRegistration) (records, int64, error) {
 			return c.RegisterBroker(m, in, version)
 		}}
-	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{number: 11, isClientChange: false, isRepeatable: true,
+	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{number: 11, isHeartbeat: true, isRepeatable: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.BrokerHeartbeat) (records, metadata.BrokerHeartbeatResult, error) {
 			return c.Heartbeat(m, in)
 		},

@@ -33,20 +33,24 @@ func (r *request) finish(err error) {
 	close(r.done)
 }
 
-// run executes one command.
-func (s *Store) run(ctx context.Context, waitsForAllBrokers bool,
+// run executes one command. See [command] for isClientChange.
+func (s *Store) run(ctx context.Context, isClientChange bool,
 	decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, error)) error {
 	if ctx.Err() != nil {
 		return protocol.ErrRequestTimedOut
 	}
-	r := &request{ctx: ctx, decide: decide, waitsForAllBrokers: waitsForAllBrokers, done: make(chan struct{})}
+	r := &request{ctx: ctx, decide: decide, waitsForAllBrokers: isClientChange, done: make(chan struct{})}
+	queue := s.nodeRequests
+	if isClientChange {
+		queue = s.requests
+	}
 	select {
 	case <-s.closing:
 		return metadata.ErrClosed
 	default:
 	}
 	select {
-	case s.requests <- r:
+	case queue <- r:
 	case <-ctx.Done():
 		return protocol.ErrRequestTimedOut
 	case <-s.closing:
@@ -81,6 +85,10 @@ var errTooLarge = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "T
 // decisionLoop is the deciding goroutine. It takes commands in batches, and has the controller decide each batch based on
 // committed state. It also notices when this node becomes the leader. While this node is the leader of a cluster with
 // several brokers, it calls tick every second.
+//
+// A batch of clients' changes can take seconds, because this node creates its logs before the batch ends. So the commands of nodes
+// have their own queue and their own batches, and get a turn after each other step. Otherwise heartbeats would wait for all
+// queued changes, and a tick could fence a broker whose heartbeat is in the queue.
 func (s *Store) decisionLoop() {
 	defer close(s.decided)
 	defer s.responders.Wait()
@@ -101,7 +109,9 @@ func (s *Store) decisionLoop() {
 				nextBalance = s.now().Add(s.opts.RebalanceInterval)
 			}
 		case r := <-s.requests:
-			s.decideBatch(r)
+			s.decideBatch(r, s.requests)
+		case r := <-s.nodeRequests:
+			s.decideBatch(r, s.nodeRequests)
 		case <-ticker.timer.C:
 			ticker.set = false
 			balance := !s.now().Before(nextBalance)
@@ -112,6 +122,9 @@ func (s *Store) decisionLoop() {
 			if s.tick(balance) {
 				nextBalance = s.now()
 			}
+		}
+		if s.leading && len(s.nodeRequests) > 0 {
+			s.decideBatch(<-s.nodeRequests, s.nodeRequests)
 		}
 	}
 }
@@ -147,6 +160,8 @@ func (s *Store) rejectWaitingCommands() {
 	for {
 		select {
 		case r := <-s.requests:
+			r.finish(metadata.ErrClosed)
+		case r := <-s.nodeRequests:
 			r.finish(metadata.ErrClosed)
 		default:
 			return
@@ -266,9 +281,9 @@ type commandBatch struct {
 	decided []*request
 }
 
-// decideBatch decides the given command and other queued commands, proposes their records as one entry, and responds to the
+// decideBatch decides the given command and others from its queue, proposes their records as one entry, and responds to the
 // commands.
-func (s *Store) decideBatch(first *request) {
+func (s *Store) decideBatch(first *request, queue <-chan *request) {
 	if !s.leading {
 		first.finish(protocol.ErrNotController)
 		return
@@ -283,7 +298,7 @@ func (s *Store) decideBatch(first *request) {
 	s.decideOne(b, first)
 	for more := true; more && len(b.decided) < maxBatchCommands && b.count < maxBatchRecords && len(b.encoded) < maxBatchBytes; {
 		select {
-		case r := <-s.requests:
+		case r := <-queue:
 			s.decideOne(b, r)
 		default:
 			more = false

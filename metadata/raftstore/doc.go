@@ -13,8 +13,9 @@
 // With a [Network] there can be other nodes. The log defines which nodes belong to the cluster; the configuration only lists the addresses
 // to contact (founding.go, membership.go). A node that is not the leader forwards commands to the leader (forward.go), and returns once
 // its own image contains the result. A change that clients rely on is acknowledged when every live broker has applied it, within a time
-// limit (apply_tracker.go). link.go implements the connections between nodes, and wire.go their encoding. A node that has crashed is
-// replaced without waiting for a timeout (crash.go), and a leader that makes no progress steps down (voters.go, step_down.go).
+// limit (apply_tracker.go). link.go implements the connections between nodes, calls.go the calls on them, and wire.go their encoding. A
+// node that has crashed is replaced without waiting for a timeout (crash.go), and a leader that makes no progress steps down (voters.go,
+// step_down.go).
 //
 // An entry carries the controller epoch in which it was decided, and is ignored in any other epoch, so entries that a
 // replaced controller left behind have no effect. If the log cannot be written, a file is damaged, or an entry cannot be

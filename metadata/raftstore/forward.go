@@ -22,6 +22,11 @@ const (
 	lateResponseWait = 3 * time.Second
 	// urgentWait is how long an urgent result waits for its image.
 	urgentWait = 250 * time.Millisecond
+	// maxCommandsUnderWay is how many commands of one lane a node of a cluster runs at once. That bounds its connections to the
+	// leader. It also bounds the leader's batches, and so the time for which the deciding goroutine reads no heartbeats.
+	maxCommandsUnderWay = 16
+	// minCommandTime is the time that a command needs after it has got its turn; see Store.awaitTurn.
+	minCommandTime = 2 * time.Second
 )
 
 // errStale rejects a client's change at a stale broker, which may have authorized it by a permission that was revoked.
@@ -39,6 +44,11 @@ func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
+	endTurn, err := s.awaitTurn(ctx, c.lane())
+	if err != nil {
+		return nothing, err
+	}
+	defer endTurn()
 	for {
 		out, err := c.sendToLeader(ctx, s, in)
 		if !errors.Is(err, protocol.ErrNotController) {
@@ -52,6 +62,44 @@ func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error
 		case <-time.After(leaderRetryInterval):
 		}
 	}
+}
+
+func (c *command[In, Out]) lane() lane {
+	switch {
+	case c.isClientChange:
+		return clientLane
+	case c.isHeartbeat:
+		return heartbeatLane
+	}
+	return nodeLane
+}
+
+// awaitTurn waits until fewer than maxCommandsUnderWay commands of the lane are running. Commands get their turns in the order of
+// their arrival. ctx must have a deadline.
+//
+// Under a lasting overload, the oldest command is always about to time out. It would lose its connection in the middle of its call,
+// and so would each one after it. So a command gives up its place while it still has some time left.
+func (s *Store) awaitTurn(ctx context.Context, l lane) (end func(), err error) {
+	turns := s.turns[l]
+	end = func() { <-turns }
+	select {
+	case turns <- struct{}{}:
+		return end, nil
+	default:
+	}
+	deadline, _ := ctx.Deadline()
+	left := time.Until(deadline)
+	tooLate := time.NewTimer(left - min(left/2, minCommandTime))
+	defer tooLate.Stop()
+	select {
+	case turns <- struct{}{}:
+		return end, nil
+	case <-s.closing:
+		return nil, metadata.ErrClosed
+	case <-tooLate.C:
+	case <-ctx.Done():
+	}
+	return nil, protocol.ErrRequestTimedOut
 }
 
 // CatchUp returns when this node's image contains everything that was committed before the call. A node that has just
@@ -86,7 +134,7 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 	}
 	call, cancel := s.untilReplaced(ctx, id, c.isRepeatable)
 	defer cancel()
-	reply, err := s.links.call(call, address, c.number, body)
+	reply, err := s.links.callDirectly(call, callTarget{s.links.route(address), c.lane()}, c.number, body)
 	isForSuccessor := err != nil && c.isRepeatable && call.Err() != nil
 	if errors.Is(err, errNotSent) || isForSuccessor {
 		s.opts.Logger.Debug("cannot reach the controller", "controller", id, "err", err)

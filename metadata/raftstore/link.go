@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -45,7 +44,7 @@ const (
 	maxHelloBytes = 8 << 10
 	helloTimeout  = 10 * time.Second
 	drainTimeout  = time.Second // how long close waits for calls that are being served
-	maxIdleLinks  = 4           // idle connections kept per node
+	maxIdleLinks  = 4           // idle connections of Raft that are kept for each node
 	maxFrameBytes = maxCommandBytes + 1<<20
 )
 
@@ -121,19 +120,18 @@ type nodeConnections struct {
 
 	mu    sync.Mutex
 	open  map[net.Conn]struct{} // connections that this node serves; nodeConnections.close closes them
-	idle  map[string][]*callConn
+	pools map[callTarget]*callPool
 	found map[string]string // by name: the address at which a node last responded
 	ended bool
 	// See slow_handshakes.go.
-	slowHandshakes map[raft.ServerAddress]int           // how many in a row have timed out
-	dropped        map[string]droppedHandshakes         // by host and port
-	abandoned      map[raft.ServerAddress]chan struct{} // closed when a connection that no call waits for is open, or has failed
+	slowHandshakes map[raft.ServerAddress]int   // how many in a row have timed out
+	dropped        map[string]droppedHandshakes // by host and port
 }
 
 func newLinks(network Network) *nodeConnections {
 	l := &nodeConnections{network: network, called: func(string) {}, lost: func(string) {}, raftIn: make(chan net.Conn),
-		open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{},
-		isFailing: func(string) bool { return false }, slowHandshakes: map[raft.ServerAddress]int{}, abandoned: map[raft.ServerAddress]chan struct{}{}}
+		open: map[net.Conn]struct{}{}, pools: map[callTarget]*callPool{}, found: map[string]string{},
+		isFailing: func(string) bool { return false }, slowHandshakes: map[raft.ServerAddress]int{}}
 	l.met = func(string, string) {}
 	l.dropped = map[string]droppedHandshakes{}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
@@ -191,12 +189,12 @@ func (l *nodeConnections) close() {
 	for conn := range l.open {
 		conn.Close()
 	}
-	for _, conns := range l.idle {
-		for _, c := range conns {
+	for _, p := range l.pools {
+		for _, c := range p.idle {
 			c.Close()
 		}
+		p.idle = nil
 	}
-	clear(l.idle)
 	l.mu.Unlock()
 	l.parking.close()
 }
@@ -381,121 +379,6 @@ func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPo
 	}
 	conn.SetDeadline(time.Time{})
 	return l.access.trackOutgoing(w.Name, conn), w, nil
-}
-
-// callFrame asks the other node to execute a procedure. One call is under way on a
-// connection at a time.
-type callFrame struct {
-	Procedure procedureNumber
-	TimeoutMs int64
-	Body      []byte
-}
-
-// replyFrame is the reply to a call. Version is the version of the image on which the reply is based.
-type replyFrame struct {
-	Err     error
-	Version int64
-	Body    []byte
-}
-
-type callConn struct {
-	net.Conn
-	in *bufio.Reader
-	// readable gets the result of a read that began when the connection became idle. That read ends with the connection, or with the
-	// first byte of the next reply. readable is nil for a new connection.
-	readable chan error
-}
-
-// errNotSent is wrapped by errors that mean that the other node has certainly done nothing.
-var errNotSent = errors.New("not sent")
-
-// route returns the address at which a node is reached: its own, or that of its parked connections if only those work.
-func (l *nodeConnections) route(to raft.ServerAddress) raft.ServerAddress {
-	if name, _ := splitAddress(to); l.isFailing(name) && l.parking.has(name) {
-		return nodeAddress(raft.ServerID(name), "")
-	}
-	return to
-}
-
-// call runs a procedure on the node with the given address. ctx must have a deadline.
-func (l *nodeConnections) call(ctx context.Context, to raft.ServerAddress, procedure procedureNumber, body []byte) (replyFrame, error) {
-	return l.callDirectly(ctx, l.route(to), procedure, body)
-}
-
-// callDirectly is call without another route.
-func (l *nodeConnections) callDirectly(ctx context.Context, to raft.ServerAddress, procedure procedureNumber, body []byte) (replyFrame, error) {
-	var reply replyFrame
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return reply, fmt.Errorf("%w: a call without a deadline", errNotSent)
-	}
-	c, err := l.idleOrNewConn(ctx, to)
-	if err != nil {
-		return reply, fmt.Errorf("%w: %w", errNotSent, err)
-	}
-	stop := context.AfterFunc(ctx, func() { c.Close() })
-	c.SetDeadline(deadline)
-	err = writeMessage(c, &callFrame{Procedure: procedure, TimeoutMs: max(1, time.Until(deadline).Milliseconds()), Body: body})
-	if err == nil && c.readable != nil {
-		err = <-c.readable
-	}
-	if err == nil {
-		err = readMessage(c.in, maxFrameBytes, &reply)
-	}
-	if !stop() || err != nil {
-		c.Close()
-		return reply, errors.Join(err, ctx.Err())
-	}
-	l.putIdle(to, c)
-	return reply, nil
-}
-
-// idleOrNewConn returns an idle connection that is still open, or a new one.
-func (l *nodeConnections) idleOrNewConn(ctx context.Context, to raft.ServerAddress) (*callConn, error) {
-	for {
-		l.mu.Lock()
-		conns := l.idle[string(to)]
-		if len(conns) == 0 {
-			l.mu.Unlock()
-			if c, err := l.newCallConn(ctx, to); c != nil || err != nil {
-				return c, err
-			}
-			continue
-		}
-		c := conns[len(conns)-1]
-		l.idle[string(to)] = conns[:len(conns)-1]
-		l.mu.Unlock()
-		session, ok := c.Conn.(interface{ Expiring() bool })
-		if !(ok && session.Expiring()) && c.isReusable() {
-			return c, nil
-		}
-		c.Close()
-	}
-}
-
-// isReusable reports whether an idle connection can be used: the other end has neither closed it nor sent anything.
-func (c *callConn) isReusable() bool { return len(c.readable) == 0 }
-
-// watch reads from an idle connection in the background, so that isReusable need not wait.
-func (c *callConn) watch() {
-	readable := make(chan error, 1)
-	c.readable = readable
-	go func() {
-		_, err := c.in.Peek(1)
-		readable <- err
-	}()
-}
-
-func (l *nodeConnections) putIdle(to raft.ServerAddress, c *callConn) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if conns := l.idle[string(to)]; !l.ended && len(conns) < maxIdleLinks {
-		c.SetDeadline(time.Time{})
-		c.watch()
-		l.idle[string(to)] = append(conns, c)
-		return
-	}
-	c.Close()
 }
 
 // writeMessage writes a value, prefixed with its size as a uint32.

@@ -19,7 +19,7 @@ func TestIdleConnectionIsCheckedWithoutWait(t *testing.T) {
 			near, far := net.Pipe()
 			t.Cleanup(func() { far.Close() })
 			c := &callConn{Conn: near, in: bufio.NewReader(near)}
-			l.putIdle("other:1", c)
+			l.putIdle(callTarget{address: "other:1"}, c)
 			return c, far
 		}
 		healthy, _ := addIdle()
@@ -30,7 +30,7 @@ func TestIdleConnectionIsCheckedWithoutWait(t *testing.T) {
 		synctest.Wait()
 
 		start := time.Now()
-		if got, err := l.idleOrNewConn(t.Context(), "other:1"); got != healthy {
+		if got, err := l.takeConn(t.Context(), callTarget{address: "other:1"}); got != healthy {
 			t.Errorf("did not get the healthy connection; error: %v", err)
 		}
 		if waited := time.Since(start); waited > 0 {

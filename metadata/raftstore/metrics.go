@@ -150,6 +150,6 @@ func (s *Store) WriteMetrics(w *exposition.Writer) {
 		int64(s.raft.CommitIndex()))
 	w.Gauge("kafka_controller_kafkacontroller_lastappliedrecordoffset", "Last entry that this node has applied, or has queued for that.", applied)
 	w.Gauge("kafka_server_brokermetadatametrics_last_applied_record_offset", "The same: a broker and a controller in one node share the metadata.", applied)
-	w.Gauge("kafka_controller_controllereventmanager_eventqueuesize", "Commands in the controller's queue.", int64(len(s.requests)))
+	w.Gauge("kafka_controller_controllereventmanager_eventqueuesize", "Commands in the controller's queue.", int64(len(s.requests)+len(s.nodeRequests)))
 	w.Gauge("kafka_server_metadataloader_handleloadsnapshotcount", "Snapshots of the metadata that this node has loaded.", s.machine.restores.Load())
 }

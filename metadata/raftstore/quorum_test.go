@@ -24,7 +24,7 @@ func TestQuorumIsDescribedByTheNextLeaderIfTheFirstHangs(t *testing.T) {
 	testkit.Eventually(t, "the idle connections to end", func() bool {
 		rest[0].links.mu.Lock()
 		defer rest[0].links.mu.Unlock()
-		for _, c := range rest[0].links.idle[string(rest[0].leaderAddress())] {
+		for _, c := range rest[0].links.poolLocked(callTarget{address: rest[0].leaderAddress()}).idle {
 			if c.isReusable() {
 				return false
 			}

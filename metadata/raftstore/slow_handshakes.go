@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"net"
@@ -14,7 +13,7 @@ import (
 
 // Nodes that are starved of CPU need seconds for a TLS handshake. If each attempt were given up after the same short time, the
 // attempts would be all that they do. So the time doubles after each handshake that was too slow, and a connection whose caller has
-// given up is finished for the next one.
+// given up is finished for the next one; see callPool.
 //
 // A controller closes the oldest handshakes when too many are under way, as when all brokers start at once. If each broker tried
 // again at once, none would ever finish. So a broker then waits for a multiple of the time that it has lost. A controller that is
@@ -74,57 +73,4 @@ func (l *nodeConnections) connect(kind uint8, to raft.ServerAddress) (net.Conn, 
 		delete(l.dropped, hostPort)
 	}
 	return conn, err
-}
-
-// newCallConn opens a connection for calls. If ctx ends first, the connection becomes an idle one, and until then further calls
-// wait for it. newCallConn returns nil without an error after such a wait.
-func (l *nodeConnections) newCallConn(ctx context.Context, to raft.ServerAddress) (*callConn, error) {
-	l.mu.Lock()
-	abandoned := l.abandoned[to]
-	l.mu.Unlock()
-	if abandoned != nil {
-		select {
-		case <-abandoned:
-			return nil, nil
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-
-	type result struct {
-		conn *callConn
-		err  error
-	}
-	results, gaveUp, over := make(chan result), make(chan struct{}), make(chan struct{})
-	go func() { // the end of the store ends the attempt
-		defer close(over)
-		var r result
-		var conn net.Conn
-		if conn, r.err = l.connect(callLink, to); r.err == nil {
-			r.conn = &callConn{Conn: conn, in: bufio.NewReader(conn)}
-		}
-		select {
-		case results <- r:
-			return
-		case <-gaveUp:
-		}
-		if r.err == nil {
-			l.putIdle(to, r.conn)
-		}
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if l.abandoned[to] == over {
-			delete(l.abandoned, to)
-		}
-	}()
-	select {
-	case r := <-results:
-		return r.conn, r.err
-	case <-ctx.Done():
-	}
-	l.mu.Lock()
-	l.abandoned[to] = over
-	l.mu.Unlock()
-	close(gaveUp)
-	return nil, ctx.Err()
 }

@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -133,7 +131,7 @@ func TestStarvedNodeFinishesItsHandshake(t *testing.T) {
 		defer l.close()
 		for range 20 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			conn, err := l.idleOrNewConn(ctx, raft.ServerAddress("other:1"))
+			conn, err := l.takeConn(ctx, callTarget{address: "other:1"})
 			cancel()
 			if err != nil {
 				continue

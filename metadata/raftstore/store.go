@@ -63,9 +63,10 @@ type Store struct {
 	abandoned chan struct{} // closed when Raft has stopped, and its last results have had time to arrive
 	decided   chan struct{} // closed when the deciding goroutine has ended and all commands have their results
 	failed    chan error    // holds the first fatal error
-	// requests is the queue of the deciding goroutine (see Store.decisionLoop). When it is full, callers wait until their
-	// context ends.
-	requests chan *request
+	// The queues of the deciding goroutine (see Store.decisionLoop): requests for the changes of clients, and nodeRequests for
+	// all other commands. When one is full, callers wait until their context ends.
+	requests, nodeRequests chan *request
+	turns                  [laneCount]chan struct{} // semaphores; see Store.awaitTurn
 
 	fatal atomic.Pointer[error] // the first fatal error, also after failed has delivered it
 
@@ -113,16 +114,20 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		return nil, errors.New("open metadata store: no directory given")
 	}
 	s := &Store{
-		opts:      opts,
-		foreign:   foreignNodes{seen: map[int32]time.Time{}},
-		opened:    make(chan struct{}),
-		ready:     make(chan struct{}),
-		closing:   make(chan struct{}),
-		abandoned: make(chan struct{}),
-		decided:   make(chan struct{}),
-		failed:    make(chan error, 1),
-		requests:  make(chan *request, 256),
-		request:   requestID{node: opts.NodeID, incarnation: rand.Uint64()},
+		opts:         opts,
+		foreign:      foreignNodes{seen: map[int32]time.Time{}},
+		opened:       make(chan struct{}),
+		ready:        make(chan struct{}),
+		closing:      make(chan struct{}),
+		abandoned:    make(chan struct{}),
+		decided:      make(chan struct{}),
+		failed:       make(chan error, 1),
+		requests:     make(chan *request, maxBatchCommands),
+		nodeRequests: make(chan *request, maxBatchCommands),
+		request:      requestID{node: opts.NodeID, incarnation: rand.Uint64()},
+	}
+	for l := range s.turns {
+		s.turns[l] = make(chan struct{}, maxCommandsUnderWay)
 	}
 	empty := metadata.EmptyImageWith(opts.Controller.OperatorKeys).WithNewestLevel(opts.NewestLevel)
 	s.machine = newMachine(empty, func(err error) {

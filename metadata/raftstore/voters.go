@@ -146,7 +146,7 @@ func (t *voterTable) beginRound(own metadata.Progress, voters []raft.Server) (id
 func (s *Store) pingVoter(server raft.Server, own ping) {
 	ctx, cancel := context.WithTimeout(s.links.ctx, s.opts.RequestTimeout)
 	defer cancel()
-	reply, err := s.links.callDirectly(ctx, server.Address, pingProcedure, appendValue(nil, reflect.ValueOf(&own).Elem()))
+	reply, err := s.links.callDirectly(ctx, callTarget{server.Address, heartbeatLane}, pingProcedure, appendValue(nil, reflect.ValueOf(&own).Elem()))
 	var theirs ping
 	if err == nil && reply.Err == nil && decodeValue(reply.Body, &theirs) == nil {
 		s.voters.note(server.ID, theirs)
