@@ -28,7 +28,7 @@ func TestDistinguishedNamesCompareAsInADirectory(t *testing.T) {
 		{"role=Ops", "role=ops", false},
 	} {
 		who, _ := auth.User("a").WithGroups([]string{tt.ofLogin})
-		if forwarded, err := who.WithForwardedGroups(who.GroupsToForward()); err != nil || forwarded != who {
+		if forwarded, err := who.WithForwardedGroups(who.Groups); err != nil || forwarded != who {
 			t.Errorf("%q becomes %q at the next broker: %v", who.Groups, forwarded.Groups, err)
 		}
 		list, _ := ParseGroups("listed=Group:" + tt.inACL)

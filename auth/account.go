@@ -86,8 +86,8 @@ func (p Principal) LinkedAccount() (Principal, bool) {
 	return Principal{Type: AccountType, Name: name}, true
 }
 
-// WithForwardedGroups returns p with the groups that another node has sent. The argument is the result of
-// [Principal.GroupsToForward] on that node.
+// WithForwardedGroups returns p with the groups that another node has sent. The argument is [Principal.Groups] on
+// that node.
 func (p Principal) WithForwardedGroups(groups string) (Principal, error) {
 	p.Groups = groups
 	if account, isLinked := p.LinkedAccount(); isLinked {

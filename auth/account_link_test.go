@@ -2,7 +2,6 @@ package auth
 
 import (
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -13,7 +12,7 @@ func TestLinkedAccountIsForwardedButCannotBeClaimed(t *testing.T) {
 		if got, _ := linked.LinkedAccount(); got != account.WithoutGroups() || !slices.Equal(linked.GroupNames(), groups) {
 			t.Errorf("%#v has the account %v", linked, got)
 		}
-		if got, err := User("carl").WithForwardedGroups(linked.GroupsToForward()); got != linked {
+		if got, err := User("carl").WithForwardedGroups(linked.Groups); got != linked {
 			t.Errorf("%#v is forwarded as %#v: %v", linked, got, err)
 		}
 	}
@@ -22,13 +21,12 @@ func TestLinkedAccountIsForwardedButCannotBeClaimed(t *testing.T) {
 	}
 }
 
-func TestGroupsAreForwardedAsTheLoginSpelledThem(t *testing.T) {
-	who, _ := Account("carl", "example.com", []string{"a", "cn=Guests, dc=x"})
-	if who.GroupsToForward() != "a\ncn=Guests, dc=x" || !slices.Equal(who.GroupNames(), []string{"a", "cn=guests,dc=x"}) {
-		t.Errorf("the groups %q are forwarded as %q", who.GroupNames(), who.GroupsToForward())
-	}
-	linked, _ := User("carl").LinkedTo(who)
-	if _, err := linked.WithGroups(strings.Split(linked.GroupsToForward(), GroupSeparator)); err == nil {
-		t.Error("a node that does not know linked accounts accepts one")
+// A node of commit b6c2d1b1 forwards the names as the login spelled them. Later ones forward the normal form.
+func TestForwardedGroupsGetTheirNormalForm(t *testing.T) {
+	const normal = "a\ncn=guests,dc=x"
+	for _, sent := range []string{"a\ncn=Guests, dc=x", normal} {
+		if got, err := User("carl").WithForwardedGroups(sent); got.Groups != normal {
+			t.Errorf("%q becomes %q: %v", sent, got.Groups, err)
+		}
 	}
 }

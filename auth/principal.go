@@ -19,23 +19,13 @@ type Principal struct {
 	// Groups holds the groups that the login got from its access token, its certificate or the directory. The names are sorted
 	// and joined by GroupSeparator. Groups is a string and not a slice, so that principals can be compared with ==.
 	//
-	// The string can have two more items: a linked account at the start (see linkMark), and the original spellings of the names
-	// at the end (see spellingsMark). So build it only with [Principal.WithGroups] or [Principal.LinkedTo], and use
-	// [Principal.GroupNames] to list the groups.
+	// The string can begin with a linked account (see linkMark). So build it only with [Principal.WithGroups] or
+	// [Principal.LinkedTo], and use [Principal.GroupNames] to list the groups.
 	Groups string
 }
 
 // GroupSeparator separates the names in [Principal.Groups].
 const GroupSeparator = "\n"
-
-// [Principal.Groups] holds each name in the form of [NormalGroupName]. If the login spelled any name differently,
-// [Principal.GroupsToForward] still needs the original spellings. Groups then ends with an extra item: spellingsMark, followed by
-// all the original names joined by spellingSeparator. This item is never equal to the name of a group, because it contains
-// control characters.
-const (
-	spellingSeparator = "\r"
-	spellingsMark     = GroupSeparator + spellingSeparator
-)
 
 // The limits on the groups of one login. Active Directory allows an account about 1,000.
 const (
@@ -48,9 +38,8 @@ const (
 // would then not apply.
 func (p Principal) WithGroups(names []string) (Principal, error) {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	spellings := strings.Join(names, spellingSeparator)
-	if len(names) > MaxGroups || len(spellings) > MaxGroupsBytes {
-		return Principal{}, fmt.Errorf("there are %d groups with %d bytes; the limits are %d and %d", len(names), len(spellings), MaxGroups, MaxGroupsBytes)
+	if size := len(strings.Join(names, GroupSeparator)); len(names) > MaxGroups || size > MaxGroupsBytes {
+		return Principal{}, fmt.Errorf("there are %d groups with %d bytes; the limits are %d and %d", len(names), size, MaxGroups, MaxGroupsBytes)
 	}
 	normal := make([]string, len(names))
 	for i, name := range names {
@@ -60,26 +49,8 @@ func (p Principal) WithGroups(names []string) (Principal, error) {
 		normal[i] = NormalGroupName(name)
 	}
 	slices.Sort(normal)
-	normal = slices.Compact(normal)
-	p.Groups = strings.Join(normal, GroupSeparator)
-	if !slices.Equal(normal, names) {
-		p.Groups += spellingsMark + spellings
-	}
+	p.Groups = strings.Join(slices.Compact(normal), GroupSeparator)
 	return p, nil
-}
-
-// GroupsToForward encodes the groups for another node, which decodes them with [Principal.WithForwardedGroups].
-//
-// The other node may run an earlier version of Barnabas, which does not convert group names to their normal form before it compares them
-// with its ACLs. So the names are sent as the login spelled them.
-//
-// If p is linked to an account, the result is p.Groups unchanged. An earlier version rejects that value.
-func (p Principal) GroupsToForward() string {
-	_, spellings, hasSpellings := strings.Cut(p.Groups, spellingsMark)
-	if !hasSpellings || strings.HasPrefix(p.Groups, linkMark) {
-		return p.Groups
-	}
-	return strings.ReplaceAll(spellings, spellingSeparator, GroupSeparator)
 }
 
 // WithoutGroups returns only the type and the name of p. They are the same in all logins of a user.
@@ -87,7 +58,7 @@ func (p Principal) WithoutGroups() Principal { return Principal{Type: p.Type, Na
 
 // GroupNames returns the names of p's groups, in their normal form. A linked account is not among them.
 func (p Principal) GroupNames() []string {
-	names, _, _ := strings.Cut(p.Groups, spellingsMark)
+	names := p.Groups
 	if strings.HasPrefix(names, linkMark) {
 		_, names, _ = strings.Cut(names, GroupSeparator)
 	}

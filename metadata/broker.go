@@ -168,8 +168,8 @@ type BrokerHeartbeatResult struct {
 	IsCaughtUp     bool
 	IsFenced       bool
 	ShouldShutDown bool
-	// MayStop and WaitReason are the response to AsksToStop. If neither is set, the controller has not decided: it is Apache Kafka's, or
-	// ours of an earlier version, which sets MayStop only if all brokers want to stop.
+	// MayStop and WaitReason are the response to AsksToStop. If neither is set, the controller has not decided: Apache Kafka's
+	// controllers never do.
 	MayStop    bool
 	WaitReason string
 	// IsDemoted is true while the broker has a [Broker.Demotion]. IsStale is true while it is also fenced because its metadata

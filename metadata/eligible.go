@@ -91,8 +91,8 @@ func RequiredInSync(minISR int, replicas, adding, isr []int32) int {
 	return min(minISR, max(1, len(replicas)-added))
 }
 
-// staticMinISRFeature is never finalized. A registration carries a setting in it, because earlier versions of this program and
-// Apache Kafka's controllers store features that they do not know.
+// staticMinISRFeature is never finalized. A registration carries a setting in it, because Apache Kafka's controllers store
+// features that they do not know.
 const staticMinISRFeature = "barnabas.static.min.insync.replicas"
 
 // StaticMinISRRange returns the entry for the features of a registration that reports min.insync.replicas

@@ -161,7 +161,7 @@ type Checkup struct {
 	// Unapplied are the ids of the brokers that have not applied the metadata of the node that asks, in ascending order. Brokers
 	// that were shut down are left out.
 	Unapplied []int32
-	// SlowBrokers are much slower than their peers, but not demoted. An earlier release names none.
+	// SlowBrokers are much slower than their peers, but not demoted.
 	SlowBrokers []BrokerFault
 }
 

@@ -24,8 +24,8 @@ func (m *Monitor) Describe(known []adminapi.SettingsDigest) adminapi.ComparedSet
 	return described
 }
 
-// AskByDigest asks a broker for its settings, unless they have one of the known digests. Apache Kafka and earlier versions of
-// Barnabas have no digest, and always return their settings.
+// AskByDigest asks a broker for its settings, unless they have one of the known digests. A broker without a digest,
+// such as Apache Kafka, always returns its settings.
 func AskByDigest(ctx context.Context, broker kmsg.Requestor, id int32, known []adminapi.SettingsDigest) (adminapi.ComparedSettings, error) {
 	described, err := adminapi.CompareSettings.Call(ctx, broker, known)
 	if !errors.Is(err, adminapi.ErrNotSupported) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {

@@ -45,7 +45,7 @@ func (r *Represented) envelopeRequest() *kmsg.EnvelopeRequest {
 	e.RequestPrincipal = protocol.AppendString(e.RequestPrincipal, true, r.Principal.Name)
 	if r.Principal.Groups != "" {
 		binary.BigEndian.PutUint16(e.RequestPrincipal, versionWithGroups)
-		e.RequestPrincipal = protocol.AppendString(e.RequestPrincipal, true, r.Principal.GroupsToForward())
+		e.RequestPrincipal = protocol.AppendString(e.RequestPrincipal, true, r.Principal.Groups)
 	}
 	tagCount, tags := byte(1), appendTaggedStrings(nil, protocol.TagListener, r.Listener)
 	if c := r.Certificate; c != (auth.CertificateID{}) {

@@ -184,7 +184,7 @@ func (m *Monitor) sumOf(ctx context.Context, others []int32) (adminapi.TenantsSu
 		failures = errors.Join(failures, fmt.Errorf("broker %d: %w", id, err))
 		m.chosen = (m.chosen + 1) % collectors
 	}
-	if asking.Err() == nil && errors.Is(failures, adminapi.ErrNotSupported) { // an older program, or Apache Kafka
+	if asking.Err() == nil && errors.Is(failures, adminapi.ErrNotSupported) { // the chosen broker cannot collect, like Apache Kafka
 		return m.awaitSum(ctx, m.joinRound(0))
 	}
 	return adminapi.TenantsSum{}, failures

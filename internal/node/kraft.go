@@ -172,7 +172,7 @@ func checkNoApacheBrokerRuns(ctx context.Context, records []metadata.Record, sel
 		return ctx.Err()
 	}
 	slices.Sort(running)
-	return fmt.Errorf("brokers of Apache Kafka, or of an earlier Barnabas, still run, and cannot follow this controller: %s. Nothing is converted. "+
+	return fmt.Errorf("brokers of Apache Kafka still run, and cannot follow this controller: %s. Nothing is converted. "+
 		"Start the controllers of Apache Kafka again and replace these brokers first, or stop them", strings.Join(running, ", "))
 }
 

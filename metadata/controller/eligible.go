@@ -31,8 +31,8 @@ import (
 
 const minISRKey = "min.insync.replicas"
 
-// keepsEligibleReplicas reports whether the feature is on, and all brokers can read its records. Earlier versions of this program
-// accept the feature without implementing it.
+// keepsEligibleReplicas reports whether the feature is on, and all brokers have reported their minimum. An import keeps the
+// registrations of Apache Kafka's brokers, which lack their min.insync.replicas until those brokers return as Barnabas.
 func keepsEligibleReplicas(m *metadata.Image) bool {
 	if m.Feature(metadata.EligibleReplicasFeature) < 1 {
 		return false

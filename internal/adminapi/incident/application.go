@@ -12,7 +12,7 @@ import (
 type Application struct {
 	Subject         Subject
 	Notices         []Incident // at least one, in the order of the table
-	Since, LastSeen time.Time  // of all its notices; zero if an older broker has not sent them
+	Since, LastSeen time.Time  // of all its notices; zero if none of them has these times
 }
 
 // ByApplication separates the notices of applications from the other incidents, which keep their order. The application whose

@@ -54,7 +54,7 @@ type Topic struct {
 	File    string   `json:"file,omitempty"`
 	SHA256  string   `json:"sha256,omitempty"`
 	Records int64    `json:"records"`
-	Largest int      `json:"largest,omitempty"` // only in version 1, and not used
+	Largest int      `json:"largest,omitempty"` // not used, but version 1 has it, and an unknown field is an error
 	Offsets []Offset `json:"offsets,omitempty"`
 	Schemas []Schema `json:"schemas,omitempty"` // each comes after those that it refers to
 }

@@ -2,7 +2,7 @@ package cmdline
 
 import "slices"
 
-// oldFlagAdvice returns what replaces a flag that Apache Kafka's tools or this program once had, or "". names are the flags of the command.
+// oldFlagAdvice returns what replaces a flag that Apache Kafka's tools once had, or "". names are the flags of the command.
 func oldFlagAdvice(name string, names []string) string {
 	var replacement, detail string
 	switch name {
@@ -14,10 +14,6 @@ func oldFlagAdvice(name string, names []string) string {
 		replacement = "bootstrap-server"
 	case "zk-tls-config-file", "security-protocol":
 		replacement, detail = "command-config", " with a file of the client's security settings"
-	case "mask", "keep":
-		if slices.Contains(names, "from-registry") { // only copy has this flag
-			return "copy does not mask records, so remove private data with another tool"
-		}
 	case "blacklist":
 		replacement, detail = "include", " with the topics to read"
 	}

@@ -241,7 +241,7 @@ func (d denials) consequence(isLost func(auth.Principal) bool) string {
 	return ""
 }
 
-// groupReductions returns the losses of groups that a Deny needs. A state of an earlier release has no groups, so it loses none.
+// groupReductions returns the losses of groups that a Deny needs. A stored state without groups loses none.
 func groupReductions(before, next State, denied denials) (found []Reduction) {
 	if !before.HasAuthorizer || !next.HasAuthorizer {
 		return nil
