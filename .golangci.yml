@@ -91,7 +91,7 @@ linters:
         linters: [errcheck, errorlint]
 
       # The rule of one environment is for nodes. It is not for tests, commands and generators.
-      - path: (_test\.go$|^(brokertest|cmd|deploy|findings|testbroker|tests|internal/(cli|testkit))/|/(authtest|fixture|logtest|gen|gendoc)/)
+      - path: (_test\.go$|^(brokertest|cmd|deploy|testbroker|tests|internal/(cli|testkit))/|/(authtest|fixture|logtest|gen|gendoc)/)
         linters: [forbidigo]
       # These packages implement the environment.
       - path: ^internal/base/(env|platform|privatefile)/

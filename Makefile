@@ -88,7 +88,6 @@ tools: ## installs the Debian or Ubuntu packages that tiers 2 and 3 use
 generate: ## the table of settings and the reference pages, from the code
 	$(GO) generate ./internal/config
 	$(GO) run ./internal/config/gendoc
-	$(GO) run ./tests/docs/findings
 	$(GO) test -vet=off ./broker ./broker/activity ./internal/adminapi/incident ./internal/base/mempool ./internal/cli ./internal/client/apply ./metadata \
 		-run 'Document|PublishedSchema' -update
 

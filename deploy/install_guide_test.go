@@ -29,7 +29,7 @@ rpm() { command rpm --force-debian --nodeps "$@"; }
 	} {
 		t.Run(tt.format, func(t *testing.T) {
 			tools.Need(t, tt.program)
-			w := walk.Parse(read(t, "../docs/guides/install.md"), tt.format)
+			w := walk.Parse(append(read(t, "../docs/guides/install.md"), read(t, "../docs/guides/upgrade.md")...), tt.format)
 			script := filepath.Join(t.TempDir(), "script")
 			if err := os.WriteFile(script, []byte(prologue+w.Script), 0o644); err != nil {
 				t.Fatal(err)

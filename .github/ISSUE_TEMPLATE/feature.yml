@@ -6,7 +6,7 @@ body:
     id: need
     attributes:
       label: What you want to do
-      description: Describe the task, and how you do it today. docs/not-yet.md lists what is known to be missing.
+      description: Describe the task, and how you do it today. docs/reference/differences.md lists what is known to be missing.
     validations:
       required: true
   - type: input

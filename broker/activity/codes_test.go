@@ -39,7 +39,7 @@ func TestDocumentOfErrorsMatchesTable(t *testing.T) {
 
 <!-- Written by go test ./broker/activity -run Document -update from broker/activity/codes.go. Do not edit. -->
 
-When an error becomes the notice [A client keeps failing](clients.md#incidents), and what to do then.
+When an error becomes the notice [A client keeps failing](incidents.md#applications), and what to do then.
 `)
 	for class, title := range slices.Backward([]string{Normal: "Normal", Transient: "Transient", Occasional: "Occasional", Mistake: "Mistakes"}) {
 		fmt.Fprintf(b, "\n## %s\n\n%s\n\n| code | what to do | normal in APIs with |\n|---|---|---|\n", title, Class(class).Rule())

@@ -19,7 +19,7 @@ func isLibrdkafka(name, version string) bool {
 // makeLibrdkafkaRetry replaces the offset of each partition that has UNSTABLE_OFFSET_COMMIT.
 //
 // If its assignment has changed since the request, librdkafka 2.16 starts at that offset despite the error. Apache Kafka's -1
-// makes it apply auto.offset.reset, so it skips or repeats records; see findings/kafka/librdkafka-unstable-offset-reset.sh.
+// makes it apply auto.offset.reset, so it skips or repeats records.
 func makeLibrdkafkaRetry(resp *kmsg.OffsetFetchResponse) {
 	const unstable = int16(protocol.ErrUnstableOffsetCommit)
 	for _, t := range resp.Topics { // up to v7

@@ -11,7 +11,7 @@ import (
 )
 
 // Only a deleted partition needs no marker. For a partition without a leader the write must fail, so that the coordinator tries
-// again. Otherwise the producer's next commit would make aborted records readable; see findings/kafka/kafka-abort-without-leader.sh.
+// again. Otherwise the producer's next commit would make aborted records readable, as on Apache Kafka 4.4.0.
 func TestMarkerFailsWhilePartitionHasNoLeader(t *testing.T) {
 	draft, id := metadata.NewDraft(metadata.EmptyImage()), protocol.UUID{1}
 	for _, r := range []metadata.Record{

@@ -98,7 +98,7 @@ func runOnMachines(t *testing.T, w walk.Walk) {
 }
 
 // A cluster of three machines is started as docs/guides/cluster.md says. One more joins it and one leaves. Then the commands of
-// docs/guides/operations.md run on it.
+// the guides on operations, upgrades and backups run on it.
 func TestClusterPagesRunAsWritten(t *testing.T) {
 	w := parse(t, "cluster.md", "")
 	start, change, ok := strings.Cut(w.Script, "\n")
@@ -106,7 +106,8 @@ func TestClusterPagesRunAsWritten(t *testing.T) {
 		t.Fatalf("docs/guides/cluster.md begins with %q", start)
 	}
 	w.Script = start + "\nbarnabas topic create orders --partitions 2 --replicas 2\nbarnabas produce orders one two three\n" + change
-	w = walk.Join(w, insert(t, parse(t, "operations.md", ""), walk.Before("barnabas restore", "barnabas topic delete orders --execute\n")))
+	w = walk.Join(w, parse(t, "operations.md", ""), parse(t, "upgrade.md", ""),
+		insert(t, parse(t, "backup.md", ""), walk.Before("barnabas restore", "barnabas topic delete orders --execute\n")))
 	runOnMachines(t, w)
 }
 

@@ -40,11 +40,12 @@ func TestRecordsAndLostQuorumRunAsWritten(t *testing.T) {
 	runOnThreeMachines(t,
 		walk.Step("barnabas consume orders --group billing --from-beginning --max 2"),
 		parse(t, "operations.md", "records"),
+		parse(t, "durability.md", "records"),
 		walk.Step("barnabas group describe billing", "total lag 1"), // as before the reset
 		walk.Step(`barnabas cluster status --wait 2m
 ssh kafka-3 systemctl stop barnabas; ssh kafka-3 rm -r data
 ssh kafka-2 systemctl stop barnabas`),
-		parse(t, "operations.md", "quorum"),
+		parse(t, "recovery.md", "quorum"),
 		walk.Step(`ssh kafka-3 systemctl start barnabas
 barnabas cluster status --wait 2m
 barnabas consume orders --from-beginning --exit`, "from now on: 1", "healthy", "two", "three"))
@@ -55,7 +56,7 @@ func TestDamagedMetadataIsRepairedAsWritten(t *testing.T) {
 		walk.Step(`barnabas topic create single --assignment 3
 barnabas produce single kept
 sed -i s/orders/ordars/ "$MACHINES"/kafka-3/*/old/__cluster_metadata-1/*.log`),
-		parse(t, "operations.md", "damage"),
+		parse(t, "recovery.md", "damage"),
 		walk.Step(`barnabas cluster status --wait 2m
 barnabas consume single --from-beginning --exit | sed 's/^/read /'`, "is damaged", "healthy", "read kept"))
 }

@@ -40,10 +40,10 @@ func openCacheForMigration(t *testing.T) *peers.Cache {
 	return peers.CacheFor(t)
 }
 
-// applyJournalOfBroker2 returns the command of a page that precedes a rollback.
-func applyJournalOfBroker2(t *testing.T, page string) string {
+// applyJournalOfBroker2 returns the command that precedes a rollback, with KRaft and with ZooKeeper.
+func applyJournalOfBroker2(t *testing.T) string {
 	t.Helper()
-	return strings.ReplaceAll(parse(t, page, "rollback").Script, "/var/lib/kafka", "2-data")
+	return strings.ReplaceAll(parse(t, "migrate-from-kraft.md", "rollback").Script, "/var/lib/kafka", "2-data")
 }
 
 // Two brokers and a controller of Apache Kafka are replaced. One broker is killed and rolled back on the way.
@@ -81,7 +81,7 @@ replace() {
 }
 barnabas migrate check 2 --wait 10m > /dev/null
 halt 2 KILL
-`+applyJournalOfBroker2(t, "migrate-from-kraft.md")+`
+`+applyJournalOfBroker2(t)+`
 launch 2 apache kafka.Kafka 2.properties
 eventually barnabas cluster status --wait 1s --available --brokers 2
 barnabas produce orders three
@@ -109,12 +109,12 @@ func TestZooKeeperPageRunsAsWritten(t *testing.T) {
 	}
 	defer zookeeper.Close()
 	const page = "zookeeper.md"
-	quorum := regexp.MustCompile("(?s)```properties\n(.*?) *```").FindStringSubmatch(readGuide(t, page))
+	quorum := regexp.MustCompile("(?s)```properties live\n(.*?) *```").FindStringSubmatch(readGuide(t, page))
 	if quorum == nil {
 		t.Fatal("the page lacks the settings of the quorum")
 	}
 	// The page has the settings of broker 1 of three.
-	first := strings.Replace(quorum[1], ",3@kafka-3:9093", "", 1)
+	first := strings.Replace(quorum[1], ",3@kafka-3:9093", "", 1) + "barnabas.cluster.secret=the secret of the cluster of a test\n"
 	second := strings.ReplaceAll(first, "//kafka-1", "//kafka-2")
 	cancel := strings.TrimSpace(parse(t, page, "cancel").Script)
 
@@ -142,7 +142,7 @@ eventually prints "All brokers are Barnabas" barnabas migrate plan 1.properties
 barnabas produce orders two
 `+parse(t, page, "restore").Script+`
 for node in 1 2; do halt $node; done
-`+applyJournalOfBroker2(t, page)+`
+`+applyJournalOfBroker2(t)+`
 for node in 1 2; do barnabas migrate copy $node.properties; done
 for node in 1 2; do on $node `+cancel+`; done
 for node in 1 2; do launch $node barnabas start $node.properties; done

@@ -16,7 +16,7 @@ import (
 // Three brokers start on three ZooKeeper servers that have the settings of the page. Then the znodes are opened, which stops the
 // start of a broker, and protected again.
 func TestRunOnZooKeeperPageRunsAsWritten(t *testing.T) {
-	const page = "run-on-zookeeper.md"
+	const page = "zookeeper.md"
 	cache := openCacheForMigration(t)
 	settings := regexp.MustCompile("(?s)```properties\n(.*?) *```").FindStringSubmatch(readGuide(t, page))
 	if settings == nil {
@@ -24,7 +24,7 @@ func TestRunOnZooKeeperPageRunsAsWritten(t *testing.T) {
 	}
 	// The quotes keep runOnMachines from taking the folder of the jars for a host.
 	apache := strings.ReplaceAll(apacheFunctions(t, cache, peers.Apache39OverZK), "kafka-", "kafka''-")
-	w := insert(t, parse(t, page, ""),
+	w := insert(t, parse(t, page, "new"),
 		walk.Before("umask", apache+`follow() { "$@" > printed.txt; }`+"\n"),
 		walk.Before("barnabas user create alice", `
 for id in 1 2 3; do

@@ -32,7 +32,7 @@ var sampleScenarios = []scenario{
 	// With min.insync.replicas=2, the last replica in sync loses its power during a restart of the other.
 	{name: "last-replica", only: []string{"cutLastReplica"}, length: length{count: 1}},
 	// It has no transactions, because its partitions have no leader while the one broker stops. Apache Kafka 4.4.0 then ends a
-	// transaction without writing its markers; see findings/kafka/kafka-abort-without-leader.sh.
+	// transaction without writing its markers, so its aborted records become readable.
 	{name: "kraft", Options: cluster.Options{Brokers: 1, Controllers: 1, ControllerKind: peers.Apache44},
 		replace: true, once: true, rate: 20, ledgers: []string{"input", "records", "members", "shares"}},
 	{name: "upgrade", upgradeFrom: peers.EarlierRevision},

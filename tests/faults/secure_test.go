@@ -43,7 +43,7 @@ const (
 	scramPassword = "the-password-of-all-users"
 )
 
-// startSecureCluster starts the setup of docs/guides/run-on-zookeeper.md, with the logins of docs/guides/kerberos.md.
+// startSecureCluster starts the setup of docs/guides/zookeeper.md, with the logins of docs/guides/kerberos.md.
 //
 // All connections have TLS, also those between the servers of ZooKeeper. The brokers have security.profile=strict, log in to
 // ZooKeeper and to each other with Kerberos, and protect their znodes. The clients of the loads are no super users, so they depend

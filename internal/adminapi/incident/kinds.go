@@ -136,7 +136,7 @@ const (
 var table = []Row{
 	{Kind: KindQuorum, Severity: Critical, IsAboutAvailability: true, LogAfter: electionTime,
 		Meaning: "The node reaches no active controller, or no ZooKeeper. Its metadata and ACLs may be old.",
-		Guide:   "guides/operations.md#recover-from-a-lost-quorum"},
+		Guide:   "guides/recovery.md"},
 	{Kind: KindFault, Severity: Critical, IsAboutAvailability: true,
 		Meaning: "A node runs, but makes no progress: its disk hangs, is slow or is full, it is paused, or it is cut off.",
 		Guide:   "guides/operations.md#half-broken-nodes"},
@@ -255,7 +255,7 @@ var table = []Row{
 		Guide:   "reference/memory.md"},
 	{Kind: KindOpenZnodes, Severity: Notice, // the repair needs rolling restarts, which wait for a healthy cluster
 		Meaning: "Every client of ZooKeeper can change the metadata.",
-		Guide:   "guides/run-on-zookeeper.md#protect-the-znodes-of-an-existing-cluster"},
+		Guide:   "guides/zookeeper.md#protect-the-znodes-of-an-existing-cluster"},
 	{Kind: KindMembers, Severity: Notice, // the repair of a file needs rolling restarts too
 		Meaning: "A member of `barnabas.acl.principal.groups` can match no client, so a Deny for its group misses it."},
 	{Kind: KindOpenController, Severity: Notice, // the repair needs restarts, which wait for a healthy cluster
@@ -322,7 +322,7 @@ var table = []Row{
 
 	{Kind: KindLookups, Severity: Info, IsOfApplication: true,
 		Meaning: "A client keeps asking for the leaders of a topic, and sends nothing else. It is idle, or cannot reach an advertised address.",
-		Guide:   "reference/clients.md#a-client-that-does-not-arrive"},
+		Guide:   "internals/notices.md#a-client-that-does-not-arrive"},
 	{Kind: KindLag, Severity: Info, IsOfApplication: true,
 		Meaning: "The lag of a group with members has grown at each commit for ten minutes, to more than five minutes of its work.",
 		Guide:   "guides/troubleshooting.md#consumer-lag-grows"},

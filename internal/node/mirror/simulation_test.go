@@ -272,7 +272,7 @@ func (h *history) failOver() error {
 	if !isUndone {
 		t.epoch = h.ownEpoch
 		if t.compacted {
-			t.compact(0) // docs/reference/limits.md says what a source that has not done so yet can cause
+			t.compact(0) // docs/reference/mirrors.md says what a source that has not done so yet can cause
 		}
 		h.source, h.target = h.target, h.source
 		h.copier, h.cleanTo = copier{}, h.source.end

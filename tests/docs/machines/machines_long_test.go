@@ -1,7 +1,7 @@
 //go:build long
 
-// Package machines runs the commands of docs/guides/cluster.md and operations.md on five machines while a producer with acks=all
-// goes on: it installs an earlier revision on three of them, upgrades it, changes a setting, corrects a wrong one, changes
+// Package machines runs the commands of docs/guides/cluster.md, operations.md and upgrade.md on five machines while a producer
+// with acks=all goes on: it installs an earlier revision on three of them, upgrades it, changes a setting, corrects a wrong one, changes
 // the secret and the certificates, grows to five brokers and shrinks to three. It fails if a command does, or if the producer
 // notices a step (tests/docs/load).
 //
@@ -31,7 +31,7 @@ import (
 //go:embed machines.sh
 var machines []byte
 
-// changes are the walks of the two pages that change a cluster, in the order in which they are run.
+// changes are the walks of the pages that change a cluster, in the order in which they are run.
 var changes = []string{"upgrade", "setting", "wrong-setting", "secret", "certificates", "grow", "shrink"}
 
 var upgradeFrom = flag.String("upgrade-from", peers.EarlierRevision, "revision, or absolute path of a program, that is installed first")
@@ -56,7 +56,7 @@ func testCluster(t *testing.T, secure bool) {
 		t.Fatal(err)
 	}
 	var page []byte
-	for _, name := range []string{"cluster.md", "operations.md"} {
+	for _, name := range []string{"cluster.md", "operations.md", "upgrade.md"} {
 		text, err := os.ReadFile(filepath.Join(cache.Root, "docs", "guides", name))
 		if err != nil {
 			t.Fatal(err)

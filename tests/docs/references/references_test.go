@@ -96,7 +96,7 @@ func TestStaleReferencesAreFound(t *testing.T) {
 	tr := theTree(t)
 	for good, stale := range map[string]string{
 		"[a](guides/install.md)":            "[a](install.md)",
-		"[a](guides/install.md#memory)":     "[a](guides/install.md#no-memory)",
+		"[a](guides/install.md#container)":  "[a](guides/install.md#no-container)",
 		"See broker/apis.go.":               "See broker/gone.go.",
 		"`handle_*.go`":                     "`nothing_*.go`",
 		"`go test ./tests/docs`":            "`go test ./tests/gone`",
@@ -154,7 +154,7 @@ var (
 func (tr *tree) missingIn(page, text string) []missing {
 	c := &checker{tree: tr, page: page}
 	// These pages are about other software, or about the past.
-	linksOnly := strings.HasPrefix(page, "findings/") || strings.Contains(page, "/testdata/") || page == "CHANGELOG.md"
+	linksOnly := strings.Contains(page, "/testdata/") || page == "CHANGELOG.md"
 	for _, b := range markdown.Blocks(text) {
 		c.line = b.Line
 		if b.Kind == markdown.Code {

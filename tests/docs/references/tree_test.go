@@ -45,8 +45,8 @@ var readTree = sync.OnceValues(func() (*tree, error) {
 	}
 	for _, name := range files {
 		tr.addPath(name)
-		// The scripts in findings are about other software, and this package names what does not exist.
-		foreign := strings.HasPrefix(name, "findings/") || strings.HasPrefix(name, "tests/docs/references/")
+		// This package names what does not exist.
+		foreign := strings.HasPrefix(name, "tests/docs/references/")
 		if path.Ext(name) != ".md" && (foreign || strings.Contains(name, "/testdata/")) {
 			continue
 		}

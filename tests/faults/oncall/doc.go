@@ -1,4 +1,4 @@
-// Package oncall tests docs/guides/on-call.md: among 200 healthy clients, the cluster names each application and each broker that
+// Package oncall tests docs/guides/troubleshooting.md: among 200 healthy clients, the cluster names each application and each broker that
 // causes trouble, and no other.
 //
 // Half of the clients use Java's library, and half librdkafka. Each library runs in one process, whose source is in testdata. That
