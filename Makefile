@@ -91,10 +91,8 @@ generate: ## the table of settings and the reference pages, from the code
 	$(GO) test -vet=off ./broker ./broker/activity ./internal/adminapi/incident ./internal/base/mempool ./internal/cli ./internal/client/apply ./metadata \
 		-run 'Document|PublishedSchema' -update
 
-bench: ## beside Apache Kafka, in about 2 hours; writes the figures into the docs
-	for table in applications bulk busy broker groups cities distance transactions; do \
-		$(GO) run ./tests/bench -publish $$table -rounds 3 -warm 25s -measure 3s -fill 10 $(BENCH_FLAGS) || exit; \
-	done
+bench: ## beside Apache Kafka; writes the figures into the docs
+	$(GO) run ./tests/bench -publish applications -rounds 3 -warm 25s -measure 3s -fill 10 $(BENCH_FLAGS)
 	$(GO) run ./tests/bench -publish durability -rounds 5 -measure 2s $(BENCH_FLAGS)
 	$(GO) run ./tests/bench -publish readme -rounds 3 -measure 3s -equal-rate 1000 -reuse-apache
 

@@ -193,9 +193,6 @@ func (o options) withRowsOfPage() (options, error) {
 	}
 	o.pageRows, o.only = true, p.scenarios
 	o.brokers = string(publishedApache + "," + peers.Barnabas)
-	if p.name == citiesTable.name || p.name == distanceTable.name {
-		o.brokers = string(publishedApache + "," + tunedApache + "," + peers.Barnabas)
-	}
 	if p.name == durabilityTable.name {
 		o.brokers += "," + string(floorKind)
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,31 +20,23 @@ const (
 // errSkipped keeps a run that has skipped its scenarios, such as one without root, from replacing a table with an empty one.
 var errSkipped = errors.New("the run has none of the table's rows")
 
-// publication is a table of a page, with the charts above it. All its figures come from one run, which replaces the run before.
+// publication is a table of one or more pages, with the charts above it. All its figures come from one run, which replaces the run before.
 // Its charts and its text between the markers are a function of its resultsFile, and a test checks that.
 type publication struct {
-	name      string // the value of -publish
-	page      string // from the root of the repository
-	scenarios string // those of its run, as for -only
+	name      string   // the value of -publish
+	pages     []string // from the root of the repository
+	scenarios string   // those of its run, as for -only
 	section   func(results) (string, error)
 	charts    func(results) []chart
 }
 
 var (
-	applicationsTable = publication{"applications", performancePage, applicationNames(), results.applicationsSection, results.applicationCharts}
-	durabilityTable   = publication{"durability", performancePage, durabilityScenarioNames(), results.durabilitySection, noCharts}
-	bulkTable         = publication{"bulk", performancePage, bulkScenarios, results.busySection, noCharts}
-	busyTable         = publication{"busy", performancePage, otherBusyScenarios(), results.busySection, noCharts}
-	brokerTable       = publication{"broker", performancePage, brokerScenarios, results.brokerSection, results.brokerCharts}
-	groupsTable       = publication{"groups", performancePage, "handover", results.groupsSection, noCharts}
-	citiesTable       = publication{"cities", performancePage, cityScenarios(), results.distanceSection, noCharts}
-	distanceTable     = publication{"distance", performancePage, otherDistanceScenarios(), results.distanceSection, noCharts}
-	transactionsTable = publication{"transactions", performancePage, transactionScenarioNames(), results.transactionsSection, noCharts}
-	readmeTable       = publication{"readme", "README.md", readmeScenarios, results.readmeSection, noCharts}
+	applicationsTable = publication{"applications", []string{performancePage}, applicationNames(), results.applicationsSection, results.applicationCharts}
+	durabilityTable   = publication{"durability", []string{performancePage}, durabilityScenarioNames(), results.durabilitySection, noCharts}
+	readmeTable       = publication{"readme", []string{performancePage, "README.md"}, readmeScenarios, results.readmeSection, noCharts}
 
-	performanceTables = []publication{durabilityTable, applicationsTable, bulkTable, busyTable, brokerTable, groupsTable,
-		citiesTable, distanceTable, transactionsTable}
-	publications = append(slices.Clone(performanceTables), readmeTable)
+	performanceTables = []publication{durabilityTable, applicationsTable}
+	publications      = append(slices.Clone(performanceTables), readmeTable)
 )
 
 func noCharts(results) []chart { return nil }
@@ -54,55 +45,6 @@ func applicationNames() string {
 	var names []string
 	for _, a := range applications {
 		names = append(names, a.name)
-	}
-	for _, s := range crashScenarios {
-		names = append(names, s.name)
-	}
-	return strings.Join(names, ",")
-}
-
-// cityScenarios returns the scenarios that measure the latency at steady rates between cities.
-func cityScenarios() string {
-	var names []string
-	for _, rate := range cityRates {
-		names = append(names, steadyName(betweenCities, rate))
-	}
-	return strings.Join(names, ",")
-}
-
-// otherDistanceScenarios returns the scenarios at a distance that are neither cityScenarios nor transactions, and have rows.
-func otherDistanceScenarios() string {
-	elsewhere := options{only: cityScenarios() + "," + transactionScenarioNames()}
-	for _, d := range distances {
-		elsewhere.only += "," + writeName(d.roundTrip)
-	}
-	var names []string
-	for _, s := range allDistanceScenarios() {
-		if !elsewhere.wants(s.name) {
-			names = append(names, s.name)
-		}
-	}
-	return strings.Join(names, ",")
-}
-
-func transactionScenarioNames() string {
-	var names []string
-	for _, d := range distances {
-		for _, l := range d.transactions {
-			names = append(names, l.nameAt(d.roundTrip))
-		}
-	}
-	return strings.Join(names, ",")
-}
-
-// otherBusyScenarios returns the scenarios of -busy that are not among bulkScenarios.
-func otherBusyScenarios() string {
-	elsewhere := options{only: bulkScenarios}
-	var names []string
-	for _, s := range busyScenarios {
-		if !elsewhere.wants(s.name) {
-			names = append(names, s.name)
-		}
 	}
 	return strings.Join(names, ",")
 }
@@ -161,7 +103,7 @@ func (p publication) publish(root string, r results) error {
 	return nil
 }
 
-// render returns the content of each file by its path. It reads the page for its text outside the markers.
+// render returns the content of each file by its path. It reads the pages for their text outside the markers.
 func (p publication) render(root string, r results) (map[string][]byte, error) {
 	if err := (&table{figures: r.Figures}).failures(); err != nil {
 		return nil, err
@@ -178,18 +120,20 @@ func (p publication) render(root string, r results) (map[string][]byte, error) {
 	}
 	text, err := p.section(r)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", p.page, err)
+		return nil, fmt.Errorf("%s: %w", p.name, err)
 	}
-	page, err := os.ReadFile(filepath.Join(root, p.page))
-	if err != nil {
-		return nil, err
+	for _, name := range p.pages {
+		page, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			return nil, err
+		}
+		before, rest, _ := strings.Cut(string(page), p.beginMarker())
+		_, after, ok := strings.Cut(rest, endMarker)
+		if !ok {
+			return nil, fmt.Errorf("%s lacks the lines %q and %q", name, p.beginMarker(), endMarker)
+		}
+		files[name] = []byte(before + p.beginMarker() + "\n" + r.warning() + text + "\n" + endMarker + after)
 	}
-	before, rest, _ := strings.Cut(string(page), p.beginMarker())
-	_, after, ok := strings.Cut(rest, endMarker)
-	if !ok {
-		return nil, fmt.Errorf("%s lacks the lines %q and %q", p.page, p.beginMarker(), endMarker)
-	}
-	files[p.page] = []byte(before + p.beginMarker() + "\n" + r.warning() + text + "\n" + endMarker + after)
 	return files, nil
 }
 
@@ -215,18 +159,6 @@ func (r results) applicationsSection() (string, error) {
 	return r.comparisonSection(r.applicationCharts(), applicationRows())
 }
 
-func (r results) groupsSection() (string, error) {
-	return r.comparisonSection(nil, r.groupRows())
-}
-
-func (r results) busySection() (string, error) {
-	return r.comparisonSection(nil, r.busyRows())
-}
-
-func (r results) brokerSection() (string, error) {
-	return r.comparisonSection(r.brokerCharts(), r.syntheticRows())
-}
-
 // comparisonSection returns the circumstances of the run, its charts, and a table that compares the two brokers.
 func (r results) comparisonSection(charts []chart, rows []row) (string, error) {
 	if len(rows) == 0 {
@@ -249,45 +181,6 @@ func (r results) comparisonSection(charts []chart, rows []row) (string, error) {
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", row.label, row.unit, c.ours.cell(), c.apache.cell(),
 			c.ratio(row.better), c.winner(row.better), idleCell(c.ours, c.apache))
-	}
-	return b.String(), nil
-}
-
-// distanceSection returns the table of records between nodes at a distance. It also has a column for a tuned Apache Kafka.
-func (r results) distanceSection() (string, error) {
-	rows := r.measured(distanceRows()...)
-	if len(rows) == 0 {
-		return "", errSkipped
-	}
-	var b strings.Builder
-	b.WriteString(r.circumstances())
-	fmt.Fprintf(&b, "| three nodes at a distance, `acks=all` | unit | Barnabas | Apache Kafka %s | Apache Kafka, tuned | idle, %% |\n", r.Apache)
-	b.WriteString("|---|---|--:|--:|--:|--:|\n")
-	for _, row := range rows {
-		c, _ := r.compare(row.figure)
-		tuned := r.find("apache-"+r.Apache+tunedSuffix, row.figure)
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", row.label, row.unit, c.ours.cell(), c.apache.cell(), tuned.cell(),
-			idleCell(c.ours, c.apache, tuned))
-	}
-	b.WriteString("\nThe tuned Apache Kafka has these settings:\n\n")
-	for _, key := range slices.Sorted(maps.Keys(tunedSettings)) {
-		fmt.Fprintf(&b, "- `%s=%s`\n", key, tunedSettings[key])
-	}
-	return b.String(), nil
-}
-
-// transactionsSection returns the table of transactions between nodes at a distance. Some of its scenarios leave out Apache Kafka.
-func (r results) transactionsSection() (string, error) {
-	rows := r.measured(transactionRows()...)
-	if len(rows) == 0 {
-		return "", errSkipped
-	}
-	var b strings.Builder
-	b.WriteString(r.circumstances())
-	fmt.Fprintf(&b, "| three nodes at a distance | unit | Barnabas | Apache Kafka %s | idle, %% |\n|---|---|--:|--:|--:|\n", r.Apache)
-	for _, row := range rows {
-		c, _ := r.compare(row.figure)
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", row.label, row.unit, c.ours.cell(), c.apache.cell(), idleCell(c.ours, c.apache))
 	}
 	return b.String(), nil
 }

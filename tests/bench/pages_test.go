@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,7 +41,7 @@ func TestPagesAndChartsMatchSavedResults(t *testing.T) {
 }
 
 func TestIncompleteRunWritesNothing(t *testing.T) {
-	complete := savedResults(t, brokerTable).Figures
+	complete := savedResults(t, applicationsTable).Figures
 	for _, tt := range []struct {
 		name    string
 		figures []*figure
@@ -50,43 +49,28 @@ func TestIncompleteRunWritesNothing(t *testing.T) {
 	}{
 		{"complete", complete, true},
 		{"a failed scenario", append(slices.Clone(complete), &figure{Broker: "barnabas", Name: "kill", Error: "the broker exited"}), false},
-		{"a missing figure", slices.DeleteFunc(slices.Clone(complete), func(f *figure) bool { return f.Name == "stop, idle" }), false},
+		{"a missing figure", slices.DeleteFunc(slices.Clone(complete), func(f *figure) bool { return f.Name == "wide" }), false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			root := t.TempDir()
 			if err := os.MkdirAll(filepath.Join(root, filepath.Dir(performancePage)), 0o755); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(filepath.Join(root, performancePage), []byte(brokerTable.beginMarker()+endMarker), 0o644); err != nil {
+			if err := os.WriteFile(filepath.Join(root, performancePage), []byte(applicationsTable.beginMarker()+endMarker), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			r := savedResults(t, brokerTable)
+			r := savedResults(t, applicationsTable)
 			r.Figures = tt.figures
-			if err := brokerTable.publish(root, r); (err == nil) != tt.written {
+			if err := applicationsTable.publish(root, r); (err == nil) != tt.written {
 				t.Errorf("publish returned %v", err)
 			}
-			for _, name := range []string{performancePage, brokerTable.resultsFile(), chartsDir + "memory.svg"} {
+			for _, name := range []string{performancePage, applicationsTable.resultsFile(), chartsDir + "applications.svg"} {
 				content, _ := os.ReadFile(filepath.Join(root, name))
-				if written := len(content) > len(brokerTable.beginMarker()+endMarker); written != tt.written {
+				if written := len(content) > len(applicationsTable.beginMarker()+endMarker); written != tt.written {
 					t.Errorf("%s: written is %t", name, written)
 				}
 			}
 		})
-	}
-}
-
-func TestDistanceTableHasTheMeasuredRows(t *testing.T) {
-	r := results{Apache: publishedApache.Version()}
-	if _, err := r.distanceSection(); !errors.Is(err, errSkipped) {
-		t.Errorf("a run without distances gives the error %v", err)
-	}
-	for _, row := range distanceRows() {
-		for i, kind := range []peers.Kind{peers.Barnabas, publishedApache, tunedApache} {
-			r.Figures = append(r.Figures, &figure{Broker: string(kind), Name: row.figure, Values: []float64{float64(100 + i)}, IdlePercent: []float64{float64(i)}})
-		}
-	}
-	if text, _ := r.distanceSection(); strings.Count(text, "| 100 | 101 | 102 | 0 / 1 / 2 |\n") != len(distanceRows()) {
-		t.Errorf("a whole run gives %q", text)
 	}
 }
 
@@ -115,8 +99,8 @@ func TestReadmeShowsTheWorstRowOfTheRun(t *testing.T) {
 	for _, tt := range []struct {
 		figure string
 		ours   float64
-	}{{"stop, idle", 1e9}, {fetch16KFigure + ": rate", 1e-9}} {
-		r := savedResults(t, brokerTable)
+	}{{"stop, idle", 1e9}, {produce16KFigure + ": rate", 1e-9}} {
+		r := savedResults(t, readmeTable)
 		r.find(string(peers.Barnabas), tt.figure).Values = []float64{tt.ours}
 		if got := r.weakestRow(); got.figure != tt.figure {
 			t.Errorf("the worst row is %q; want %q", got.figure, tt.figure)
@@ -128,9 +112,6 @@ func TestReadmeHasTheWorstRowOfThePerformancePage(t *testing.T) {
 	var all results
 	for _, p := range withResults(repository, performanceTables) {
 		r := savedResults(t, p)
-		if p.name == brokerTable.name { // the names of its figures depend on these
-			all.Apache, all.EqualRate, all.FillBytes = r.Apache, r.EqualRate, r.FillBytes
-		}
 		all.Figures = append(all.Figures, r.Figures...)
 	}
 	readme, err := os.ReadFile(filepath.Join(repository, "README.md"))

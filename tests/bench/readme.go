@@ -32,7 +32,7 @@ func (r results) readmeRows() []row {
 	}
 }
 
-// readmeSection returns the table of README.md, and a line that names its run. The last row is the result that favors Apache Kafka most.
+// readmeSection returns the table that README.md repeats, and a line that names its run. The last row is the result that favors Apache Kafka most.
 func (r results) readmeSection() (string, error) {
 	var b strings.Builder
 	rounds := fmt.Sprintf("median (range) of %d rounds", r.Rounds)
@@ -73,10 +73,10 @@ func (r results) checkReadmeRows() error {
 	return nil
 }
 
-// weakestRow returns the measured row of both pages in which Barnabas leads least, or is behind most. Its label includes the heading above it.
+// weakestRow returns the measured row in which Barnabas leads least, or is behind most. Its label includes the heading above it.
 func (r results) weakestRow() (weakest row) {
 	heading, highestCost := "", 0.0
-	for _, row := range slices.Concat(r.pageRows(), r.readmeRows(), distanceRows(), transactionRows()) {
+	for _, row := range slices.Concat(applicationRows(), r.durabilityRows(), r.syntheticRows(), r.readmeRows(), distanceRows()) {
 		if row.figure == "" {
 			heading = row.label
 		}

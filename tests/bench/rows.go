@@ -8,12 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-// What -publish measures.
-const (
-	publishedApache = peers.Apache44
-	brokerScenarios = "start,idle,produce-16k,produce-1m,produce-one,fetch,e2e,fan-out,equal-rate,loaded,partitions,kill"
-	bulkScenarios   = "light-alone,light-bulk-4,light-bulk-16"
-)
+// publishedApache is the release that -publish measures.
+const publishedApache = peers.Apache44
 
 // row is a line of a published table, or a pair of bars in a chart. The choice of rows does not depend on which broker is better.
 type row struct {
@@ -43,13 +39,6 @@ const (
 	fanOutFigure     = "50 consumers, 200/s"
 )
 
-// pageRows are the rows of performancePage in which two brokers are compared.
-func (r results) pageRows() []row {
-	return slices.Concat(applicationRows(), r.durabilityRows(), r.busyRows(), r.syntheticRows(), r.groupRows())
-}
-
-func (r results) groupRows() []row { return r.optionalRows("Consumer groups", joinRow, leaveRow) }
-
 // optionalRows returns the measured rows under a heading, or nothing. A saved run can be older than a row, or can have skipped it.
 func (r results) optionalRows(heading string, rows ...row) []row {
 	rows = r.measured(rows...)
@@ -59,41 +48,17 @@ func (r results) optionalRows(heading string, rows ...row) []row {
 	return append([]row{{label: heading}}, rows...)
 }
 
-func (r results) busyRows() []row {
-	var rows []row
-	for _, s := range busyScenarios {
-		rows = append(rows, row{s.label + ": p50", s.name + ": p50", "ms", lower}, row{s.label + ": p99", s.name + ": p99", "ms", lower})
-		if s.name != aloneScenario {
-			rows = append(rows, row{s.label + ": rate of that work", s.name + ": rate of the work", "MB/s", higher})
-		}
-	}
-	return r.optionalRows("A light application on a broker with one core, producer to consumer", rows...)
-}
-
-var (
-	joinRow  = row{"partitions have no reader when a member joins a KIP-848 group", joinFigure, "s", lower}
-	leaveRow = row{"partitions have no reader when a member leaves a KIP-848 group", leaveFigure, "s", lower}
-)
-
 // measured returns those of the rows that the results have.
 func (r results) measured(rows ...row) []row {
 	return slices.DeleteFunc(rows, func(row row) bool { return !r.has(row.figure) })
 }
 
 func applicationRows() []row {
-	cost := []row{{label: "Applications: CPU time for a record"}}
-	latency := []row{{label: "Applications: producer to consumer, p99"}}
+	rows := []row{{label: "Applications: CPU time for a record"}}
 	for _, a := range applications {
-		cost = append(cost, row{label: a.label, figure: a.name, unit: "µs", better: lower})
-		if a.groups > 0 {
-			latency = append(latency, row{label: a.label, figure: a.name + ": p99", unit: "ms", better: lower})
-		}
+		rows = append(rows, row{label: a.label, figure: a.name, unit: "µs", better: lower})
 	}
-	return slices.Concat(cost, latency, []row{
-		{label: "`kill -9` of one of three nodes"},
-		{"until all partitions take writes", "crash", "s", lower},
-		{"if the node also led the quorum", "crash-leader", "s", lower},
-	})
+	return rows
 }
 
 func distanceRows() (rows []row) {
@@ -103,19 +68,6 @@ func distanceRows() (rows []row) {
 		}
 		if d.hasHighest {
 			rows = append(rows, highestRow(d.roundTrip))
-		}
-	}
-	return rows
-}
-
-func transactionRows() (rows []row) {
-	for _, d := range distances {
-		for _, l := range d.transactions {
-			if l == manyTransactions {
-				rows = append(rows, row{apart(d.roundTrip) + l.label, l.nameAt(d.roundTrip) + ": rate", "per second", higher})
-				continue
-			}
-			rows = append(rows, l.row(d.roundTrip, "written"), l.row(d.roundTrip, "committed"), l.row(d.roundTrip, "visible"))
 		}
 	}
 	return rows
@@ -134,11 +86,7 @@ func highestRow(roundTrip time.Duration) row {
 	return row{apart(roundTrip) + "one partition, highest rate", highestName(roundTrip), "MB/s", higher}
 }
 
-func (l transactionLoad) row(roundTrip time.Duration, step string) row {
-	return row{apart(roundTrip) + l.label + ": " + step, l.nameAt(roundTrip) + ": " + step, "ms", lower}
-}
-
-// syntheticRows are those of prepared requests, and of a broker without load.
+// syntheticRows are those of prepared requests, and of a broker without load. One is published only if it is the worst of its run.
 func (r results) syntheticRows() []row {
 	paced := fmt.Sprintf("produce, %d requests of 16 KB a second", r.EqualRate)
 	return []row{
@@ -214,30 +162,6 @@ func (r results) applicationCharts() []chart {
 			{label: "500 partitions, franz-go", figure: "wide"},
 			{label: "500 partitions, Java", figure: "wide-java"},
 			{label: "500 partitions, librdkafka", figure: "wide-librdkafka"},
-		}},
-	}
-}
-
-func (r results) brokerCharts() []chart {
-	paced := fmt.Sprintf("produce 16 KB, %d/s", r.EqualRate)
-	return []chart{
-		{"cpu-time.svg", "CPU time, seconds per GB", []row{
-			{label: "produce, 16 KB requests", figure: produce16KFigure},
-			{label: "produce, 1 MB requests", figure: produce1MFigure},
-			{label: "fetch, 16 KB requests", figure: fetch16KFigure},
-			{label: "fetch, 1 MB requests", figure: fetch1MFigure},
-		}},
-		{"latency.svg", "Latency at the same rate, milliseconds", []row{
-			{label: "to 1 consumer, 1000/s: p50", figure: endToEndFigure + ": p50"},
-			{label: "to 1 consumer, 1000/s: p99", figure: endToEndFigure + ": p99"},
-			{label: "to 50 consumers, 200/s: p50", figure: fanOutFigure + ": p50"},
-			{label: "to 50 consumers, 200/s: p99", figure: fanOutFigure + ": p99"},
-			{label: paced + ": p50", figure: equalRateFigure(r.EqualRate) + ": p50"},
-			{label: paced + ": p99", figure: equalRateFigure(r.EqualRate) + ": p99"},
-		}},
-		{"memory.svg", "Resident memory, MB", []row{
-			{label: "idle", figure: "idle RSS"},
-			{label: "highest under load", figure: "peak RSS"},
 		}},
 	}
 }
