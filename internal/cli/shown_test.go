@@ -153,8 +153,18 @@ func forEachFormat(t *testing.T, count int, test func(parcelTopic)) {
 }
 
 func (p parcelTopic) search(flag, text string) (offsets []string, warnings string) {
-	out, warnings := p.streams("consume", p.name, "-e", "-q", "-f", "%o ", flag+"="+text)
-	return strings.Fields(out), warnings
+	var stdout, stderr strings.Builder
+	args := []string{"consume", p.name, "-e", "-q", "-f", "%o ", flag + "=" + text, "-b", p.bootstrap}
+	code := cli.Run(args, cli.Streams{Stdout: &stdout, Stderr: &stderr, Getenv: func(string) string { return "" }})
+	// Random bytes can be ambiguous, and a search that cannot test a record ends with 1. The callers judge that by its message.
+	want := 0
+	if strings.Contains(stderr.String(), "could not be decoded or tested") {
+		want = 1
+	}
+	if code != want {
+		p.t.Fatalf("%q ends with %d: %s", args, code, &stderr)
+	}
+	return strings.Fields(stdout.String()), stderr.String()
 }
 
 func (p parcelTopic) lines(topic string) []string {
