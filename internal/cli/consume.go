@@ -60,7 +60,8 @@ Only committed records are printed, and an open transaction is waited for: with 
 Without --group, -o json prints all records, and marks those that are not committed.
 
 A member of a group with --exit reads its partitions up to the ends that they have at the assignment. If the group's
-next records have been deleted, a member names their offsets, and goes on at the first stored record.
+next records have been deleted, a member names their offsets, and goes on at the first stored record. A partition that
+is added during a run, or between two runs of a group, is read from its start.
 
 The exit code is 1 if records were left out or could not be tested. It is 3 if --wait ends before --max records were
 read, or before the end.`,

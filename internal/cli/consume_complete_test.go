@@ -51,6 +51,7 @@ func TestConsumeReadsAllOrSaysWhatItLeavesOut(t *testing.T) {
 	oneBroker(t, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1").runCases(map[string]func(*operator, string){
 		"slow": checkSlowLink, "deleted": checkDeletedOffsets, "beyond": checkOffsetBeyondTheEnd, "aborted": checkAbortedRecords,
 		"open": checkOpenTransaction, "probe": checkFailedProbe, "members": checkSeveralMembers, "starts": checkUncommittedPartitions,
+		"grows": checkAddedPartitions, "grown": checkPartitionAddedBetweenRuns,
 	})
 }
 
@@ -83,6 +84,54 @@ func checkUncommittedPartitions(o *operator, name string) {
 	o.expectRun("consume starts -p 0 --since 1960-01-01T00:00:00Z --exit", 0, "old", "")
 }
 
+// watchedOutput calls a function before it takes its first text.
+type watchedOutput struct {
+	text        strings.Builder
+	beforeFirst func()
+}
+
+func (w *watchedOutput) Write(p []byte) (int, error) {
+	if w.text.Len() == 0 {
+		w.beforeFirst()
+	}
+	return w.text.Write(p)
+}
+
+// The topic gets a partition while the run prints its first record.
+func checkAddedPartitions(o *operator, name string) {
+	for i, flags := range []string{"--tail 1", "-g " + name} {
+		topic := fmt.Sprint(name, i)
+		o.run(0, "produce", topic, "old")
+		o.run(0, "group", "reset-offsets", name, "-t", topic, "--to-earliest", "--execute")
+		stdout := &watchedOutput{beforeFirst: func() {
+			for _, line := range []string{"topic alter " + topic + " --partitions 2", "produce " + topic + " -p 1 new"} {
+				if got := o.try(line); got.code != 0 {
+					o.t.Errorf("%s: %+v", line, got)
+				}
+			}
+		}}
+		var stderr strings.Builder
+		code := cli.Run(strings.Fields("consume "+topic+" --wait 200ms -b "+o.bootstrap+" "+flags),
+			cli.Streams{Stdout: stdout, Stderr: &stderr, Getenv: func(string) string { return "" }})
+		if code != 0 || stdout.text.String() != "old\nnew\n" {
+			o.t.Errorf("%s: exit code %d, %q, %q", flags, code, &stdout.text, &stderr)
+		}
+	}
+}
+
+func checkPartitionAddedBetweenRuns(o *operator, name string) {
+	o.run(0, "produce", name, "old")
+	runs := []string{"consume grown -g grown-exits --exit", "consume grown -g grown-waits --wait 200ms"}
+	for _, line := range runs {
+		o.expectRun(line, 0, "", "")
+	}
+	o.run(0, "topic", "alter", name, "--partitions", "2")
+	o.run(0, "produce", name, "-p", "1", "new")
+	for _, line := range runs {
+		o.expectRun(line, 0, "new", "")
+	}
+}
+
 func checkDeletedOffsets(o *operator, name string) {
 	o.run(0, "produce", name, "a", "b", "c", "d", "e")
 	for _, group := range []string{"exits", "follows", "kafkas", "late-exits", "late-waits"} {
@@ -106,14 +155,17 @@ func checkDeletedOffsets(o *operator, name string) {
 }
 
 func checkOffsetBeyondTheEnd(o *operator, name string) {
-	o.run(0, "produce", name, "a")
+	o.run(0, "topic", "create", name)
 	var offsets kadm.Offsets
 	offsets.AddOffset(name, 0, 7, -1)
 	if err := kadm.NewClient(newClient(o.t, o.bootstrap)).CommitAllOffsets(o.t.Context(), name, offsets); err != nil {
 		o.t.Fatal(err)
 	}
+	const beyond = "the group's offset 7 was beyond its end"
+	o.expectRun("consume beyond -g beyond --wait 200ms", 1, "", beyond) // no record shows it
+	o.run(0, "produce", name, "a")
 	for _, flag := range []string{"--exit", "-n 1"} {
-		o.expectRun("consume beyond -g beyond "+flag, 1, "", "it ends at offset 1, and the group has committed 7")
+		o.expectRun("consume beyond -g beyond "+flag, 1, "", beyond)
 	}
 }
 

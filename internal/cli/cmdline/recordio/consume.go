@@ -40,7 +40,7 @@ type ConsumeOptions struct {
 
 	NewPrinter func() *search.Printer // each goroutine has its own
 
-	PartitionCounts map[string]int32 // Consume fills it before the first record
+	PartitionCounts map[string]int32 // Consume fills it before the first record, and raises it if a topic grows
 }
 
 // Isolation says what a consumer does with the records of transactions.
@@ -61,7 +61,6 @@ type consumer struct {
 	e       *session.Env
 	o       *ConsumeOptions
 	cl      *kgo.Client
-	started chan struct{} // closed when cl is set; a callback of the client can run before that
 	printer *search.Printer
 	out     *bufio.Writer
 
@@ -75,12 +74,16 @@ type consumer struct {
 	read     int64
 	unread   []error // errors of the partitions that cannot be read
 
+	// earlyPartitions has, for each topic, the number of partitions in which a group without an offset begins at the end. It does
+	// not change after join.
+	earlyPartitions map[string]int32
+
 	positions   *positions
 	isKafkaTool bool // the run takes silence for the end, and passes deleted offsets without a word, as Java's consumer does
 }
 
 // findRanges fills c.ranges with what the partitions have now. In a consumer group the offsets come with the assignment, so it
-// only checks that the topics exist.
+// only joins the group.
 func (c *consumer) findRanges() error {
 	ctx, cancel := context.WithTimeout(c.e.Ctx, c.e.Timeout)
 	defer cancel()
@@ -89,8 +92,11 @@ func (c *consumer) findRanges() error {
 	for name, t := range m.Topics {
 		c.o.PartitionCounts[name] = int32(len(t.Partitions))
 	}
-	if err != nil || c.o.Group != "" {
+	if err != nil {
 		return err
+	}
+	if c.o.Group != "" {
+		return c.join(ctx)
 	}
 	wanted := c.o.Continue
 	if wanted == nil {
@@ -230,13 +236,18 @@ func (c *consumer) printRecords(batch []*kgo.Record) (err error) {
 func (c *consumer) poll() error {
 	o := c.o
 	began := time.Now()
-	asked := began
+	asked, counted := began, began
 	var suspected time.Time // since when the silence has not been the end
 	for o.Max < 0 || c.read < o.Max {
-		ctx, cancel := c.e.Ctx, context.CancelFunc(func() {})
-		if o.Wait > 0 {
-			ctx, cancel = context.WithDeadline(c.e.Ctx, asked.Add(o.Wait))
+		if time.Since(counted) >= growthInterval {
+			_ = c.noteGrowth(growthTimeout) // the next look finds the same partitions
+			counted = time.Now()
 		}
+		limit := growthInterval - time.Since(counted)
+		if o.Wait > 0 {
+			limit = min(limit, o.Wait-time.Since(asked))
+		}
+		ctx, cancel := context.WithTimeout(c.e.Ctx, limit)
 		most := 10_000
 		if o.Max >= 0 && !c.printer.Filters() {
 			most = int(min(o.Max-c.read, 10_000))
@@ -300,7 +311,7 @@ func (c *consumer) printFetches(fetches kgo.Fetches) error {
 }
 
 func newConsumer(e *session.Env, o *ConsumeOptions, printer *search.Printer) *consumer {
-	return &consumer{e: e, o: o, printer: printer, out: bufio.NewWriterSize(e.Stdout, 64<<10), positions: newPositions(), started: make(chan struct{})}
+	return &consumer{e: e, o: o, printer: printer, out: bufio.NewWriterSize(e.Stdout, 64<<10), positions: newPositions()}
 }
 
 // Consume prints records until a condition to stop holds, and returns how many it printed. It returns an error if it has left out

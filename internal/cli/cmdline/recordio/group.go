@@ -30,13 +30,9 @@ type startOffsets = map[string]map[int32]kgo.Offset
 // that the client library is to read. forget is called with the partitions that the member no longer has, and returns the offsets of
 // all that was printed before.
 func (c *consumer) groupOptions(begin func(startOffsets) startOffsets, forget func(*kgo.Client, map[string][]int32) groupOffsets) []kgo.Opt {
-	start := kgo.NewOffset().AtEnd()
-	if c.o.FromBeginning {
-		start = kgo.NewOffset().AtStart()
-	}
-	return []kgo.Opt{kgo.ConsumerGroup(c.o.Group), kgo.ConsumeTopics(c.o.Topics...), kgo.AutoCommitMarks(),
-		// The start is for a partition without a committed offset. If retention has passed that offset, all stored records are unread.
-		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+	return []kgo.Opt{kgo.ConsumerGroup(c.o.Group), kgo.AutoCommitMarks(),
+		// If retention has passed a committed offset, all stored records are unread. commitFirstOffsets chooses the other starts.
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.OnPartitionsAssigned(c.noteAssigned),
 		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, offsets startOffsets) (startOffsets, error) {
 			c.commitFirstOffsets(ctx, offsets)
@@ -49,21 +45,44 @@ func (c *consumer) groupOptions(begin func(startOffsets) startOffsets, forget fu
 	}
 }
 
-// commitFirstOffsets replaces the position of each partition without a committed offset by its offset, and commits that. If the run read
-// nothing there, the next run would otherwise begin at a later end, and skip the records in between. A partition whose leader does not
-// respond keeps its position.
+// join lets the client library join the group, which it does as soon as it has topics.
+//
+// A group that is new to a topic begins at its end. But a partition that is added later has only records that the group has not
+// seen, and beginning at its end would skip them. Each run commits an offset in all its partitions, so a partition is such a later
+// one if the group has an offset elsewhere in the topic. That is looked up before the join. Afterwards, the first commits of another
+// new member would look like those of an earlier run.
+func (c *consumer) join(ctx context.Context) error {
+	c.earlyPartitions = map[string]int32{}
+	if !c.o.FromBeginning {
+		committed := ops.FetchOffsets(ctx, ops.NewClient(c.cl), ops.Group{ID: c.o.Group})[0]
+		if committed.Err != nil && !errors.Is(committed.Err, kerr.GroupIDNotFound) {
+			return committed.Err
+		}
+		maps.Copy(c.earlyPartitions, c.o.PartitionCounts)
+		for _, p := range committed.Positions {
+			if p.Committed >= 0 {
+				delete(c.earlyPartitions, p.Topic)
+			}
+		}
+	}
+	c.cl.AddConsumeTopics(c.o.Topics...)
+	return nil
+}
+
+// commitFirstOffsets chooses the first offset of each partition without a committed offset, and commits it. If the run read nothing
+// there, the next run would otherwise begin at a later end, and skip the records in between. A partition whose leader does not respond
+// gets a position instead.
 func (c *consumer) commitFirstOffsets(ctx context.Context, offsets startOffsets) {
-	<-c.started
 	ctx, cancel := context.WithTimeout(ctx, c.e.Timeout)
 	defer cancel()
-	admin := ops.NewAdmin(c.cl, c.e.Timeout, c.e.Connect)
-	list := admin.ListCommittedOffsets // an open transaction may yet be committed
-	if c.o.FromBeginning {
-		list = admin.ListStartOffsets
-	} else if c.o.Isolation == ReadUncommitted {
-		list = admin.ListEndOffsets
-	}
-	listOnce := sync.OnceValues(func() (kadm.ListedOffsets, error) { return list(ctx, slices.Collect(maps.Keys(offsets))...) })
+	admin, topics := ops.NewAdmin(c.cl, c.e.Timeout, c.e.Connect), slices.Collect(maps.Keys(offsets))
+	starts := sync.OnceValues(func() (kadm.ListedOffsets, error) { return admin.ListStartOffsets(ctx, topics...) })
+	ends := sync.OnceValues(func() (kadm.ListedOffsets, error) {
+		if c.o.Isolation == ReadUncommitted {
+			return admin.ListEndOffsets(ctx, topics...)
+		}
+		return admin.ListCommittedOffsets(ctx, topics...) // an open transaction may yet be committed
+	})
 	first := groupOffsets{}
 	for topic, partitions := range offsets {
 		first[topic] = map[int32]kgo.EpochOffset{}
@@ -71,7 +90,12 @@ func (c *consumer) commitFirstOffsets(ctx context.Context, offsets startOffsets)
 			if o.EpochOffset().Offset >= 0 {
 				continue
 			}
-			listed, _ := listOnce() // the reading reports a failure that lasts
+			list, position := starts, kgo.NewOffset().AtStart()
+			if n < c.earlyPartitions[topic] {
+				list, position = ends, kgo.NewOffset().AtEnd()
+			}
+			partitions[n] = position
+			listed, _ := list() // the reading reports a failure that lasts
 			if offset, err := ListedOffset(listed, topic, n); err == nil {
 				partitions[n], first[topic][n] = kgo.NewOffset().At(offset), kgo.EpochOffset{Epoch: -1, Offset: offset}
 			}
@@ -120,8 +144,8 @@ func (c *consumer) notePolled(fetches kgo.Fetches) (err error) {
 		case wanted < 0 || c.isKafkaTool:
 		case wanted < firstStored:
 			c.reportDeleted(records.Range{Topic: f.Topic, Partition: f.Partition, Start: wanted, End: firstStored})
-		case wanted > f.HighWatermark && wanted > f.Records[0].Offset:
-			err = c.beyondEndFailure(name, wanted, f.HighWatermark)
+		case wanted > f.Records[0].Offset: // the partition may have grown past that offset since
+			err = c.beyondEndFailure(name, wanted)
 		}
 	})
 	return err

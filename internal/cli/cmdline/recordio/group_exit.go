@@ -176,7 +176,7 @@ func (c *consumer) updateRanges(owned map[protocol.TopicPartition]bool, added ma
 		case err != nil:
 			c.leaveOut(name.Topic, name.Partition, err)
 		case committed > end:
-			c.unread = append(c.unread, c.beyondEndFailure(name, committed, end))
+			c.unread = append(c.unread, c.beyondEndFailure(name, committed))
 		case committed == atStart:
 			r.Start = start
 			ranges = append(ranges, r)

@@ -60,6 +60,12 @@ func (p *positions) noteRevoked(partitions map[string][]int32) {
 	}
 }
 
+func (p *positions) owned() map[protocol.TopicPartition]bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.assigned)
+}
+
 // nextOffsets returns the offset that the library asks for in each of its partitions. A negative one is a position, such as atStart.
 func (c *consumer) nextOffsets() map[protocol.TopicPartition]int64 {
 	next := map[protocol.TopicPartition]int64{}

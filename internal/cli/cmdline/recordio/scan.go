@@ -16,7 +16,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const (
@@ -138,16 +137,11 @@ func (c *consumer) printChunk(p *search.Printed) error {
 
 // follow prints new records, from where scan has ended. The client library keeps sessions with the leaders for that.
 func (c *consumer) follow() error {
-	starts := map[string]map[int32]kgo.Offset{}
-	for i, r := range c.ranges {
-		if starts[r.Topic] == nil {
-			starts[r.Topic] = map[int32]kgo.Offset{}
-		}
-		starts[r.Topic][r.Partition] = kgo.NewOffset().At(r.Start)
+	for i := range c.ranges {
 		c.ranges[i].End = search.NoEnd
 	}
 	if c.read != c.o.Max {
-		c.cl.AddConsumePartitions(starts)
+		c.cl.AddConsumePartitions(startsOf(c.ranges))
 	}
 	c.printer.Counts = c.counts
 	err := c.poll()

@@ -18,6 +18,9 @@ import (
 // The client library shows only silence if a leader is down, slow, or lets its consumers wait at damaged records. --wait would take
 // that for the end of the topic. So before silence ends a run, the consumer asks the leaders for its next records itself.
 
+// errBeyondEnd is the reason of a gap that begins at a group's offset above the end of the partition.
+var errBeyondEnd = errors.New("the offset is beyond the end")
+
 // probeNext fetches once from the offsets that the client library asks for. A partition whose offsets cannot be listed is a gap.
 func (c *consumer) probeNext() (hasRecords bool, gaps []records.Gap) {
 	ctx, cancel := context.WithTimeout(c.e.Ctx, c.e.Timeout)
@@ -38,6 +41,8 @@ func (c *consumer) probeNext() (hasRecords bool, gaps []records.Gap) {
 			gaps = append(gaps, records.Gap{Range: r, Err: ends[name].Err})
 		case start.Err != nil:
 			gaps = append(gaps, records.Gap{Range: r, Err: start.Err})
+		case offset > r.End && c.o.Group != "":
+			gaps = append(gaps, records.Gap{Range: r, Err: errBeyondEnd})
 		case offset >= 0:
 			unread = append(unread, r)
 		}
@@ -61,12 +66,18 @@ func (c *consumer) explainSilence() (isComing bool, _ error) {
 	if c.o.Group != "" && !c.assigned.Load() {
 		return true, &session.IncompleteError{Message: fmt.Sprintf("--wait %v expired before group %s had assigned its partitions", c.o.Wait, c.o.Group)}
 	}
+	if isComing, err := c.findUnreadPartitions(); err != nil {
+		return isComing, err
+	}
 	hasRecords, gaps := c.probeNext()
 	var errs []error
 	for _, g := range gaps {
-		if errors.Is(g.Err, records.ErrDeleted) && c.o.Group != "" {
+		switch {
+		case errors.Is(g.Err, records.ErrDeleted) && c.o.Group != "":
 			errs = append(errs, c.passDeleted(g.Range))
-		} else {
+		case errors.Is(g.Err, errBeyondEnd):
+			errs = append(errs, c.beyondEndFailure(partitionOf(g.Range), g.Start))
+		default:
 			errs = append(errs, gapFailure(g))
 		}
 	}

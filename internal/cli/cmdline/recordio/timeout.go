@@ -73,7 +73,6 @@ func (c *consumer) connect(opts []kgo.Opt) (disconnect func(), err error) {
 		abort()
 		return nil, err
 	}
-	close(c.started)
 	return func() {
 		defer abort()
 		limit := time.AfterFunc(c.e.Timeout, abort)

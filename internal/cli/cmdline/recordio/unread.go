@@ -60,9 +60,9 @@ func (c *consumer) leaveOut(topic string, partition int32, err error) {
 
 // beyondEndFailure is the error for a group whose offset is above the end of a partition. The partition has then lost records, and
 // nothing says which of the present ones the group has read.
-func (c *consumer) beyondEndFailure(name protocol.TopicPartition, committed, end int64) error {
+func (c *consumer) beyondEndFailure(name protocol.TopicPartition, committed int64) error {
 	return &session.Failure{What: fmt.Sprintf("cannot read %s-%d", name.Topic, name.Partition),
-		Why: fmt.Sprintf("it ends at offset %d, and the group has committed %d", end, committed),
+		Why: fmt.Sprintf("the group's offset %d was beyond its end", committed),
 		Advice: fmt.Sprintf("Choose where the group goes on, for example with %s.",
 			suggest.Command("barnabas group reset-offsets %s --topic %s --to-earliest", c.o.Group, name.Topic))}
 }
