@@ -62,7 +62,7 @@ any Kafka cluster. docs/guides/apply.md describes the files.
 			case slices.ContainsFunc(o.prefixes, endsInStar):
 				return cmdline.Usagef(prefixWithStar)
 			}
-			d, err := apply.Read(apply.Sources{Paths: o.files, Stdin: e.Stdin, Getenv: e.Getenv})
+			d, err := apply.Read(apply.Sources{Paths: o.files, Stdin: e.Stdin, Getenv: e.Getenv, Existing: e.existingAccess})
 			if err != nil {
 				return err
 			}
@@ -82,6 +82,18 @@ any Kafka cluster. docs/guides/apply.md describes the files.
 			})
 		},
 	}
+}
+
+// existingAccess returns nil if the cluster cannot be read. The user then sees what is wrong in the files, which is the first thing to fix.
+func (e *env) existingAccess() (existing *apply.State) {
+	err := e.withApplyCluster(func(c *apply.Cluster) (err error) {
+		existing, err = c.ExistingAccess(e.Ctx)
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	return existing
 }
 
 // withApplyCluster calls fn with a connection to the cluster. --timeout limits each request, and not fn.

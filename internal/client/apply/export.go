@@ -88,6 +88,7 @@ func Export(s *State) (files []File, warnings []string, err error) {
 		files = append(files, f)
 		// Brokers accept some entries that a file must not have, such as an ACL for a principal without a name.
 		r := newReader("")
+		r.existing = func() *State { return s }
 		r.readFile(f.Name, f.Text, nil)
 		for _, p := range r.problems {
 			warnings = append(warnings, "apply will reject "+p.Error())

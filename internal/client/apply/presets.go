@@ -82,7 +82,7 @@ func (e *aclEntry) grants() (all []grant, problem string) {
 // addACLEntry adds an ACL for each combination of an entry's resources, operations and hosts.
 func (r *reader) addACLEntry(e *aclEntry) {
 	grants, problem := e.grants()
-	if problem = cmp.Or(problem, e.neverMatches()); problem != "" {
+	if problem != "" {
 		r.problems.Add(e.At, "%s", problem)
 	}
 	if e.ApplicationID != "" {
@@ -95,9 +95,11 @@ func (r *reader) addACLEntry(e *aclEntry) {
 	if e.Hosts == nil {
 		e.Hosts = []string{acl.Wildcard}
 	}
+	entryMistake := e.neverMatches()
 	for _, g := range grants {
+		mistake := entryMistake
 		if e.Deny {
-			r.checkDeniedOperations(e.At, g.kind, g.operations)
+			mistake = cmp.Or(mistake, deniesNoOperation(g.kind, g.operations))
 		}
 		for _, name := range g.names {
 			b.ResourceType, b.ResourceName, b.PatternType = g.kind, name, acl.Literal
@@ -106,7 +108,7 @@ func (r *reader) addACLEntry(e *aclEntry) {
 			}
 			for _, b.Operation = range g.operations {
 				for _, b.Host = range e.Hosts {
-					if !r.addACL(e.At, b) {
+					if !r.addACL(e.At, b, mistake) {
 						return
 					}
 				}

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -49,12 +49,18 @@ type Sources struct {
 	//   - A Deny for a misspelled group or account is a warning and not an error, because a broker that has started with these files must
 	//     still start after an upgrade.
 	AreTrusted bool
+	// Existing, if set, returns the users, ACLs and quotas of the cluster, or nil if they cannot be read. Read calls it at most
+	// once, and only if it finds an entry that can have no effect.
+	Existing func() *State
 }
 
 // Read reads the files and the schemas that they name, but no passwords. If anything is wrong, the error is [Problems].
 func Read(s Sources) (*Declaration, error) {
 	r := newReader(s.Getenv(secretsDirVariable))
 	r.isStart = s.AreTrusted
+	if s.Existing != nil {
+		r.existing = sync.OnceValue(s.Existing)
+	}
 	if !s.AreTrusted {
 		var err error
 		if r.folders, err = newFolders(s.Paths, r.secretsDir); err != nil {
@@ -100,11 +106,12 @@ type reader struct {
 	aclCount       int              // the ACLs read so far, including duplicates
 	schemaBytes    int              // read from files
 	isStart        bool             // see Sources.AreTrusted
+	existing       func() *State    // see Sources.Existing
 }
 
 func newReader(secretsDir string) *reader {
 	empty := Declaration{Settings: Values{}, Users: map[string]Position{}, InSuperUsers: map[string]bool{}}
-	return &reader{Declaration: empty, seen: map[any]Position{}, secretsDir: secretsDir}
+	return &reader{Declaration: empty, seen: map[any]Position{}, secretsDir: secretsDir, existing: func() *State { return nil }}
 }
 
 // filesAt returns the files that a path stands for. Names with a dot are left out, because a mounted ConfigMap has each file
@@ -317,7 +324,7 @@ func (r *reader) addUser(u userEntry) {
 	if strings.HasPrefix(u.Password.Env, "$") {
 		r.problems.Add(u.At, "env is the name of a variable, without $")
 	}
-	r.checkUserName(u.At, u.Name)
+	r.checkEffect(u.At, principalAsName(u.Name), func(s *State) bool { return s.hasUser(u.Name) })
 	r.Users[u.Name] = u.At
 	r.InSuperUsers[u.Name] = r.InSuperUsers[u.Name] || u.InSuperUsers
 	u.Password.File, u.Password.folders = resolvePath(u.At, u.Password.File), r.folders
@@ -337,18 +344,16 @@ func (r *reader) addUser(u userEntry) {
 	}
 }
 
-// checkUserName rejects a principal in the place of a name. Brokers would accept it as the name of another user.
-func (r *reader) checkUserName(at Position, name string) {
-	if who := auth.ParsePrincipal(name); who.IsUserOrAccount() && who.Type != name {
-		r.problems.Add(at, "only the principal of an ACL begins with %s:; write the name without it", who.Type)
-	}
-}
-
-// addACL adds an ACL, unless it is there: presets overlap. It reports whether the ACL is valid.
-func (r *reader) addACL(at Position, b acl.Binding) bool {
+// addACL adds an ACL, unless it is there: presets overlap. It reports whether the ACL is valid. mistake says why the
+// ACL's entry can match no request, or is "".
+func (r *reader) addACL(at Position, b acl.Binding, mistake string) bool {
 	r.aclCount++
 	if r.aclCount > maxACLs {
 		r.problems.Add(at, "the files have more than %d ACLs", maxACLs)
+		return false
+	}
+	exists := func(s *State) bool { return s.ACLs[b] }
+	if !r.checkEffect(at, mistake, exists) {
 		return false
 	}
 	if _, twice := r.seen[b]; twice {
@@ -362,16 +367,16 @@ func (r *reader) addACL(at Position, b acl.Binding) bool {
 		r.problems.Add(at, "the ACL is invalid: %v", err)
 		return false
 	}
-	if reason := deniesNothing(&b); reason != "" {
-		r.problems.Add(at, "%s", reason)
-		return false
-	}
-	if mistake := acl.PrincipalMistake(b.Principal); mistake != "" && b.Permission == acl.Deny {
-		if !r.isStart {
-			r.problems.Add(at, "%s", mistake)
-			return false
+	reason := deniesNothing(&b)
+	if misspelling := acl.PrincipalMistake(b.Principal); reason == "" && misspelling != "" && b.Permission == acl.Deny {
+		if r.isStart {
+			r.Warnings.Add(at, "this ACL denies nothing: %s", misspelling)
+		} else {
+			reason = misspelling
 		}
-		r.Warnings.Add(at, "this ACL denies nothing: %s", mistake)
+	}
+	if mistake == "" && !r.checkEffect(at, reason, exists) {
+		return false
 	}
 	r.seen[b] = at
 	r.ACLs = append(r.ACLs, ACL{at, b})
@@ -385,10 +390,11 @@ func (r *reader) addQuotas(q quotaEntry) {
 		r.problems.Add(q.At, "a quota is for a user, a client id, both together, or an address")
 		return
 	}
-	r.checkUserName(q.At, q.User)
+	mistake := principalAsName(q.User)
 	if q.User == "*" || q.ClientID == "*" {
-		r.problems.Add(q.At, "* is no wildcard in a quota; write defaultUser: true or defaultClientId: true")
+		mistake = "* is no wildcard in a quota; write defaultUser: true or defaultClientId: true"
 	}
+	r.checkEffect(q.At, mistake, func(s *State) bool { return s.hasQuotas(q.Entity) })
 	for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
 		v := q.Limits[key]
 		value, err := strconv.ParseFloat(v.Text, 64)

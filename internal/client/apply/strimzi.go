@@ -216,13 +216,15 @@ func (r *reader) addKafkaUserACL(principal string, rule *kafkaUserACL) {
 			continue
 		}
 		operations = append(operations, b.Operation)
-		r.addACL(rule.At, b)
 	}
-	if b.Permission != acl.Deny {
-		return
+	mistake := ""
+	if b.Permission == acl.Deny {
+		mistake = deniesNoOperation(b.ResourceType, operations)
+		if b.ResourceName != acl.Wildcard && strings.Contains(b.ResourceName, "*") {
+			mistake = "a * is a wildcard only if it is the whole name; use patternType: prefix without it"
+		}
 	}
-	r.checkDeniedOperations(rule.At, b.ResourceType, operations)
-	if b.ResourceName != acl.Wildcard && strings.Contains(b.ResourceName, "*") {
-		r.problems.Add(rule.At, "a * is a wildcard only if it is the whole name; use patternType: prefix without it")
+	for _, b.Operation = range operations {
+		r.addACL(rule.At, b, mistake)
 	}
 }

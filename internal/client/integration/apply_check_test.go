@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/cli"
 )
 
 func TestCheckFindsEveryPermissionOfADeclaredUser(t *testing.T) {
@@ -38,6 +39,26 @@ func TestCheckFindsAnotherMechanismOfADeclaredUser(t *testing.T) {
 	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, "users: [{name: a, password: {env: BILLING}}]"))
 	file := writeFile(t, "users: [{name: a, password: {env: BILLING}, mechanisms: [SCRAM-SHA-512]}]")
 	wantText(t, barnabas(t, b, 4, "apply", "--check", "-f", file), "! user a (SCRAM-SHA-256)")
+}
+
+// Other tools create ACLs that can match nothing. Files may have these, or no export of such a cluster could be applied.
+func TestApplyRejectsOnlyNewACLsWithoutEffect(t *testing.T) {
+	b := brokertest.Start(t, secured...)
+	for _, flags := range [][]string{
+		{"--allow-principal", "user:a", "--topic", "t", "--operation", "Read"},
+		{"--allow-principal", "User:b", "--topic", "pay.*", "--operation", "Read"},
+		{"--deny-principal", "User:c", "--deny-host", "localhost", "--topic", "t", "--operation", "Read"},
+		{"--deny-principal", "User:d*", "--group", "g", "--operation", "Read"},
+	} {
+		var out strings.Builder
+		args := append([]string{"kafka-acls.sh", "--bootstrap-server", b.Address(), "--add"}, flags...)
+		if cli.Run(args, cli.Streams{Stdout: &out, Stderr: &out, Getenv: variables}) != 0 {
+			t.Fatalf("%v: %s", args, &out)
+		}
+	}
+	export := barnabas(t, b, 0, "export")
+	barnabas(t, b, 0, "apply", "--check", "-f", writeFile(t, export))
+	wantText(t, barnabas(t, b, 1, "apply", "-f", writeFile(t, `acls: [{principal: "user:a", operations: [Read], topics: [t, u]}]`)), "User:a")
 }
 
 func TestExportOfAPrefixHasAllACLsOfItsUsers(t *testing.T) {
