@@ -23,12 +23,16 @@ func groupDescribeCommand() *command {
 				var described []ops.GroupDescription
 				err := e.forEachGroup(groups, func(ctx context.Context, name string) error {
 					d, err := a.DescribeGroup(ctx, name)
-					if err == nil {
-						a.AddGroupHistory(ctx, &d)
-						a.AddGroupActivity(ctx, &d)
-						described = append(described, d)
+					if err != nil {
+						return err
 					}
-					return err
+					a.AddGroupHistory(ctx, &d)
+					a.AddGroupActivity(ctx, &d)
+					described = append(described, d)
+					if d.IsLeftOut {
+						err = &session.Failure{What: "cannot read the last changes of group " + name, Why: d.ChangesError}
+					}
+					return errors.Join(unknownLagFailure(name, d.Offsets), err)
 				})
 				parts := make([]func(io.Writer) error, len(described))
 				for i := range described {
@@ -71,15 +75,13 @@ func groupOffsetsCommand() *command {
 					if err != nil {
 						return err
 					}
+					offsets = slices.DeleteFunc(offsets, func(o ops.GroupOffset) bool { return len(topics) > 0 && !slices.Contains(topics, o.Topic) })
 					for _, o := range offsets {
-						if len(topics) > 0 && !slices.Contains(topics, o.Topic) {
-							continue
-						}
 						found[o.Topic] = true
 						rows = append(rows, row{group, o})
 						t.addRow(group, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
 					}
-					return nil
+					return unknownLagFailure(group, offsets)
 				})
 				missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
 				if len(missing) > 0 && err == nil {
@@ -94,6 +96,20 @@ func groupOffsetsCommand() *command {
 			})
 		},
 	}
+}
+
+// unknownLagFailure names the first partition whose offsets could not be read, and counts the others. It returns nil if there is none.
+// A deleted topic has no lag, although members may still name it.
+func unknownLagFailure(group string, offsets []ops.GroupOffset) error {
+	unknown := slices.DeleteFunc(slices.Clone(offsets), func(o ops.GroupOffset) bool {
+		return o.Err == nil || errors.Is(o.Err, kerr.UnknownTopicOrPartition)
+	})
+	if len(unknown) == 0 {
+		return nil
+	}
+	first := unknown[0]
+	return session.WrapFailure(first.Err, "cannot read the lag of group %s in %s-%d%s", group, first.Topic, first.Partition,
+		textIf(len(unknown) > 1, " and "+ops.FormatCount(len(unknown)-1, "more partition")))
 }
 
 // forEachGroup calls fn with each group, and returns the errors of all calls. It ends early if one call uses up --timeout,

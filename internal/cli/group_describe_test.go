@@ -1,12 +1,29 @@
 package cli_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+func TestGroupCommandsFailIfTheyLeaveSomethingOut(t *testing.T) {
+	t.Parallel()
+	o := oneBroker(t, "offsets.topic.num.partitions=1")
+	o.run(0, "topic", "create", "t", "-p", "2")
+	o.run(0, "group", "reset-offsets", "g", "-t", "t", "--to-earliest", "--execute")
+	rule := o.brokers[0].AddRule(brokertest.Rule{API: "ListOffsets", Topic: "t", Error: "KAFKA_STORAGE_ERROR"})
+	for _, command := range []string{"describe", "offsets"} {
+		got := o.try("group " + command + " g")
+		if got.code != 1 || !strings.Contains(got.stdout, "COMMITTED") || !strings.Contains(got.stderr, "the lag of group g in t-0 and 1 more partition") {
+			t.Errorf("group %s: %+v", command, got)
+		}
+	}
+	o.brokers[0].RemoveRules(rule)
+	o.run(0, "group", "describe", "g")
+}
 
 func TestCommandsShowTheLagOfAShareGroup(t *testing.T) {
 	b := brokertest.Start(t)

@@ -66,6 +66,7 @@ type GroupOffset struct {
 	Jobs    *adminapi.Jobs `json:"jobs,omitempty"`
 
 	LeaderEpoch int32 `json:"-"` // of the committed offset; -1: not known
+	Err         error `json:"-"` // of which Error is the text
 }
 
 // DescribeGroup returns a group with its members, offsets and lag. If the group does not exist, the error wraps
@@ -113,7 +114,7 @@ func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, 
 			o.MemberID, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
 		}
 		if p.Err != nil {
-			o.Error = p.Err.Error()
+			o.Err, o.Error = p.Err, p.Err.Error()
 		}
 		all = append(all, o)
 	}

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,13 +15,14 @@ import (
 type GroupHistory struct {
 	Changes      []adminapi.GroupChange `json:"changes,omitzero"`
 	ChangesError string                 `json:"changesError,omitempty"`
+	IsLeftOut    bool                   `json:"-"` // the coordinator keeps changes, which Apache Kafka does not, and has not sent them
 }
 
 // ReadGroupHistory asks the coordinator of a group for its last changes.
 func ReadGroupHistory(ctx context.Context, coordinator kmsg.Requestor, id string) GroupHistory {
 	changes, err := adminapi.GroupChanges.Call(ctx, coordinator, adminapi.Group{ID: id})
 	if err != nil {
-		return GroupHistory{ChangesError: incident.Reason(err)}
+		return GroupHistory{ChangesError: incident.Reason(err), IsLeftOut: !errors.Is(err, adminapi.ErrNotSupported)}
 	}
 	return GroupHistory{Changes: changes}
 }
