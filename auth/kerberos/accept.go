@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/asn1tools"
 	"github.com/jcmturner/gokrb5/v8/crypto"
 	"github.com/jcmturner/gokrb5/v8/iana"
+	"github.com/jcmturner/gokrb5/v8/iana/addrtype"
 	"github.com/jcmturner/gokrb5/v8/iana/asnAppTag"
 	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
 	"github.com/jcmturner/gokrb5/v8/messages"
@@ -204,20 +206,30 @@ func (m *Mechanism) checkTicketValidity(t *messages.EncTicketPart, peer auth.Pee
 		return fmt.Errorf("the ticket expired at %v", t.EndTime)
 	case t.Flags.At(ticketAnonymous) != 0:
 		return errors.New("the ticket is anonymous")
-	case t.CRealm != m.service.Realm && t.Flags.At(ticketTransitedPolicyChecked) == 0 && len(t.Transited.Contents) > 0:
-		return errors.New("the ticket came through other realms and no KDC has checked them")
 	}
-	if len(t.CAddr) == 0 {
-		return nil
-	}
-	const ipv4, ipv6 = 2, 24
-	address := peer.Address.Unmap()
-	for _, a := range t.CAddr {
-		if (a.AddrType == ipv4 || a.AddrType == ipv6) && bytes.Equal(a.Address, address.AsSlice()) {
-			return nil
+	// Active Directory never sets this flag, and so leaves the check to the service.
+	if t.Flags.At(ticketTransitedPolicyChecked) == 0 {
+		if err := checkTransit(m.conf, t.Transited, t.CRealm, m.service.Realm); err != nil {
+			return err
 		}
 	}
-	return fmt.Errorf("the ticket is not valid for the client address %v", address)
+	return checkAddress(t.CAddr, peer.Address.Unmap())
+}
+
+// checkAddress rejects a client whose ticket is restricted to other addresses. Clients of Active Directory can put the NetBIOS name
+// of their machine into the list. A connection does not show that name, so it restricts nothing.
+func checkAddress(listed []types.HostAddress, client netip.Addr) error {
+	isRestricted := false
+	for _, a := range listed {
+		if (a.AddrType == addrtype.IPv4 || a.AddrType == addrtype.IPv6) && bytes.Equal(a.Address, client.AsSlice()) {
+			return nil
+		}
+		isRestricted = isRestricted || a.AddrType != addrtype.NetBios
+	}
+	if isRestricted {
+		return fmt.Errorf("the ticket is not valid for the client address %v; behind NAT, get a ticket without addresses (kinit -A)", client)
+	}
+	return nil
 }
 
 // decryptAndCheckAuthenticator decrypts the authenticator with the ticket's key and checks it against the ticket.

@@ -217,6 +217,7 @@ func TestLoginIgnoresKeyVersions(t *testing.T) {
 
 func TestLoginPassesASilentKDCAndAClosedUDPPort(t *testing.T) {
 	s := newSite(t, "", "udp_preference_limit = 4000")
+	s.kdc.Restart(`kdc_listen = ""`)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	s.must(err)
 	defer silent.Close()
@@ -225,7 +226,7 @@ func TestLoginPassesASilentKDCAndAClosedUDPPort(t *testing.T) {
 }
 
 func TestLoginPassesASilentAddressOfTheKDC(t *testing.T) {
-	s := newSite(t, "")
+	s := newSite(t, "", "udp_preference_limit = 1")
 	_, port, _ := net.SplitHostPort(s.client.account.settings.Realms[0].KDC[0])
 	silent, err := net.Listen("tcp", "127.0.0.2:"+port)
 	s.must(err)
@@ -249,8 +250,8 @@ func TestLoginPassesASilentAddressOfTheKDC(t *testing.T) {
 func TestTicketForAServiceOfATrustingRealm(t *testing.T) {
 	s := newSite(t, "")
 	const trust = "krbtgt/OTHER@" + kerberostest.Realm
-	s.editConf("[domain_realm]", fmt.Sprintf(" OTHER = {\n kdc = %s\n kdc_tcp_listen = %[1]s\n database_name = %s/db\n key_stash_file = %[2]s/stash\n }\n"+
-		"[domain_realm]\n far = OTHER", peers.HoldAddress(t), t.TempDir()))
+	s.editConf("[domain_realm]", fmt.Sprintf(" OTHER = {\n kdc = %s\n kdc_listen = %[1]s\n kdc_tcp_listen = %[1]s\n database_name = %s/db\n"+
+		" key_stash_file = %[2]s/stash\n }\n[domain_realm]\n far = OTHER", peers.HoldAddress(t), t.TempDir()))
 	s.kdc.AddUser(trust, "shared")
 	s.kdc.Run("kdb5_util", "create", "-s", "-r", "OTHER", "-P", "master")
 	s.kdc.Run("kadmin.local", "-r", "OTHER", "addprinc", "-pw", "shared", trust)
@@ -270,8 +271,8 @@ func TestTicketOverSeveralTrusts(t *testing.T) {
 	// Each realm trusts the one before it. The last one is outside the hierarchy, and [domain_realm] has none of the hosts.
 	realms := []string{kerberostest.Realm, "A." + kerberostest.Realm, "B.A." + kerberostest.Realm, "FAR.TEST"}
 	for i, realm := range realms[1:] {
-		s.editConf("[domain_realm]", fmt.Sprintf(" %s = {\n kdc = %s\n kdc_tcp_listen = %[2]s\n database_name = %s/db\n key_stash_file = %[3]s/stash\n"+
-			" reject_bad_transit = false\n }\n[domain_realm]", realm, peers.HoldAddress(t), t.TempDir()))
+		s.editConf("[domain_realm]", fmt.Sprintf(" %s = {\n kdc = %s\n kdc_listen = %[2]s\n kdc_tcp_listen = %[2]s\n database_name = %s/db\n"+
+			" key_stash_file = %[3]s/stash\n }\n[domain_realm]", realm, peers.HoldAddress(t), t.TempDir()))
 		s.kdc.Run("kdb5_util", "create", "-s", "-r", realm, "-P", "master")
 		for _, side := range []string{realms[i], realm} {
 			s.kdc.Run("kadmin.local", "-r", side, "addprinc", "-pw", "shared", "krbtgt/"+realm+"@"+realms[i])

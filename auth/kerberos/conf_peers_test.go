@@ -43,6 +43,7 @@ func TestConfIsReadAsByMITKerberos(t *testing.T) {
 // Red Hat's policy prefers an encryption type that the KDC has, and that a keytab may lack.
 func TestLoginWithRedHatConfAndEachEncryptionType(t *testing.T) {
 	kdc := kerberostest.StartKDC(t)
+	kdc.Restart("supported_enctypes = aes256-cts:normal aes128-cts:normal aes256-sha2:normal aes128-sha2:normal")
 	const service = "kafka/localhost@" + kerberostest.Realm
 	data := kdc.AddService(service, "+requires_preauth")
 	dir := writeConf(t, redHatFiles("include "+kdc.Conf()+"\n"))

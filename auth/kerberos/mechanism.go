@@ -43,6 +43,8 @@ type Options struct {
 	ClockSkew time.Duration
 	// PermittedTypes restricts the encryption types of tickets and sessions. If it is empty, all AES types are permitted.
 	PermittedTypes []int32
+	// Conf has the paths between realms that [capaths] allows besides their hierarchy. It may be nil.
+	Conf *Conf
 	// Replays is the replay cache shared with other mechanisms of the same service. If it is nil, a new one is created.
 	Replays *ReplayCache
 	// Now defaults to time.Now.
@@ -58,6 +60,7 @@ type Mechanism struct {
 	lookUp  func(*auth.Peer, Name, auth.Identity) (auth.Identity, error)
 	skew    time.Duration
 	etypes  []int32
+	conf    *Conf
 	now     func() time.Time
 	path    string // of the key table
 
@@ -79,6 +82,7 @@ func New(options Options) (*Mechanism, error) {
 	m := &Mechanism{
 		service: service, rules: options.Rules, usesPAC: options.UsesPAC, lookUp: options.LookUp, skew: options.ClockSkew,
 		etypes:  options.PermittedTypes,
+		conf:    options.Conf,
 		now:     options.Now,
 		path:    options.KeytabPath,
 		replays: options.Replays,

@@ -26,6 +26,7 @@ func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) (err error) {
 	if err != nil {
 		return err
 	}
+	a.settings.LibDefaults.NoAddresses = true // the ticket comes over no connection, so it would fail the check of its addresses
 	tgt, err := a.logIn()
 	if rejection, ok := errors.AsType[messages.KRBError](err); ok && rejection.ErrorCode == errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN {
 		return fmt.Errorf("%w; in Active Directory, make this name the account's userPrincipalName, or set isInitiator=false if it only accepts tickets", err)

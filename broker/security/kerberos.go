@@ -50,7 +50,7 @@ func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAA
 		return preparedMechanism{}, err
 	}
 	o := kerberos.Options{Principal: principal, Keytab: keytab, KeytabPath: path, Rules: rules, Replays: m.kerberosReplays,
-		ClockSkew: settings.ClockSkew, PermittedTypes: settings.PermittedTypes, UsesPAC: c.UsesPAC(listener)}
+		ClockSkew: settings.ClockSkew, PermittedTypes: settings.PermittedTypes, Conf: settings, UsesPAC: c.UsesPAC(listener)}
 	lookup, err := m.newAccountLookup(c, listener)
 	if err != nil {
 		return preparedMechanism{}, err

@@ -39,6 +39,7 @@ func StartKDC(t testing.TB, libDefaults ...string) *KDC {
 	address := peers.HoldAddress(t)
 	k := &KDC{t: t, Dir: t.TempDir(), address: address}
 	k.env = append(os.Environ(), "KRB5_CONFIG="+k.path("krb5.conf"), "KRB5_KDC_PROFILE="+k.path("kdc.conf"), "KRB5CCNAME=FILE:"+k.path("cc"))
+	// No DNS has the realm or its hosts. All else is as MIT Kerberos has it by default.
 	k.write("krb5.conf", fmt.Sprintf(`[libdefaults]
 %[3]s
  default_realm = %[1]s
@@ -46,7 +47,6 @@ func StartKDC(t testing.TB, libDefaults ...string) *KDC {
  dns_lookup_realm = false
  rdns = false
  dns_canonicalize_hostname = false
- udp_preference_limit = 1
 [realms]
  %[1]s = {
   kdc = %[2]s
@@ -54,22 +54,34 @@ func StartKDC(t testing.TB, libDefaults ...string) *KDC {
 [domain_realm]
  localhost = %[1]s
 `, Realm, address, strings.Join(libDefaults, "\n")))
-	k.write("kdc.conf", fmt.Sprintf(`[kdcdefaults]
- kdc_listen = ""
- kdc_tcp_listen = %[2]s
-[realms]
- %[1]s = {
-  database_name = %[3]s/principal
-  key_stash_file = %[3]s/stash
-  max_renewable_life = 7d
-  supported_enctypes = aes256-cts:normal aes128-cts:normal aes256-sha2:normal aes128-sha2:normal
- }
-[logging]
- kdc = FILE:%[3]s/kdc.log
-`, Realm, address, k.Dir))
+	k.writeKDCConf()
 	k.Run("kdb5_util", "create", "-s", "-r", Realm, "-P", "master")
 	k.Start()
 	return k
+}
+
+// writeKDCConf gives the KDC its address, its files, the renewable life of Debian's kdc.conf, and the lines of a test.
+func (k *KDC) writeKDCConf(realmLines ...string) {
+	k.write("kdc.conf", fmt.Sprintf(`[kdcdefaults]
+ kdc_listen = %[2]s
+ kdc_tcp_listen = %[2]s
+[realms]
+ %[1]s = {
+%[4]s
+  database_name = %[3]s/principal
+  key_stash_file = %[3]s/stash
+  max_renewable_life = 7d
+ }
+[logging]
+ kdc = FILE:%[3]s/kdc.log
+`, Realm, k.address, k.Dir, strings.Join(realmLines, "\n")))
+}
+
+// Restart starts the KDC again, with these lines for its realm in kdc.conf.
+func (k *KDC) Restart(realmLines ...string) {
+	k.Stop()
+	k.writeKDCConf(realmLines...)
+	k.Start()
 }
 
 // Stop kills the KDC.
