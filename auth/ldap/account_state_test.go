@@ -205,3 +205,21 @@ func TestEachLoginHasTheSameGroups(t *testing.T) {
 	}
 	d.fails("Bob", "", "empty") // the cache has a login of this name without a password
 }
+
+func TestLockForInactivityEndsSessions(t *testing.T) {
+	s := startWithPolicy(t)
+	s.Restart("lastbind on", policyOverlay)
+	s.Modify(replace("cn=policy", "pwdMaxIdle", "200"))
+	d := open(t, s)
+	byPassword := d.accepts("bob", "bob-secret")
+	byTicket, err := d.identify("bob", "EXAMPLE.COM")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, isIdle := range []bool{false, true} {
+		d.advance(testAge / 2)
+		if (byPassword.Validity() != nil) != isIdle || (byTicket.Validity() != nil) != isIdle {
+			t.Errorf("idle %v: the password gives %v, and the ticket %v", isIdle, byPassword.Validity(), byTicket.Validity())
+		}
+	}
+}

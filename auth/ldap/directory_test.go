@@ -122,6 +122,8 @@ func TestPrincipalIsTheSpellingOfTheDirectory(t *testing.T) {
 
 func TestLoginHasAllGroupsOrIsRejected(t *testing.T) {
 	s := startServer(t, peers.LDAPGroups(600, "cn=ops"), peers.LDAPGroup("a", "cn=team-599", "cn=b"), peers.LDAPGroup("b", "cn=a"), peers.LDAPUser("bob"))
+	open(t, s).fails("alice", "alice-secret", "Size Limit retry")
+	s.Restart(peers.OpenLDAPNoSizeLimit)
 	d := open(t, s)
 	if groups := d.accepts("alice", "alice-secret").Principal.GroupNames(); len(groups) != 603 {
 		t.Errorf("alice has %d groups", len(groups))

@@ -11,7 +11,8 @@
 // A [Directory] caches the result of a login for [Options.MaxAge], but never stores the password. An account can change while its
 // connections stay open, so the Directory repeats the searches in the background while a login is in use. The login becomes
 // invalid if a search shows different groups, a new password, or an account that may no longer log in. It also becomes invalid if
-// no search has succeeded for MaxAge.
+// no search has succeeded for MaxAge. If a search cannot show whether the password still works, only the bind of another login
+// confirms it, and clients have to log in again within MaxAge.
 //
 // Any number of goroutines may use a Directory. The caller decides which names belong to the cluster's own users, and must not
 // pass those names to the Directory.

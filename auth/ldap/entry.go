@@ -14,14 +14,20 @@ import (
 const (
 	computedFlags = "msDS-User-Account-Control-Computed"
 	lockedTime    = "pwdAccountLockedTime" // stays after the end of a timed lock, until the next bind
+	unlockTime    = "accountUnlockTime"
+	retryCount    = "passwordRetryCount"
 )
+
+// oldPasswordPeriod is how long Active Directory may accept the previous password after a change. That is an hour by default, in
+// Windows (OldPasswordAllowedPeriod) and in Samba. The rest is the clock skew that a domain allows.
+const oldPasswordPeriod = time.Hour + 5*time.Minute
 
 var (
 	// stampAttributes change with the password, and when an administrator disables or repairs the account.
 	stampAttributes = []string{"pwdLastSet", "userAccountControl", "accountExpires", "userWorkstations", "logonHours", "pwdChangedTime",
 		"pwdStartTime", "pwdEndTime", "krbLastPwdChange", "nsAccountLock", "ds-pwp-account-disabled"}
 	stateAttributes = slices.Concat(stampAttributes, []string{computedFlags, lockedTime, "lockoutTime", "pwdFailureTime", "pwdReset",
-		"pwdPolicySubentry", "pwdLastSuccess", "authTimestamp", "shadowExpire", "accountUnlockTime", "passwordExpirationTime",
+		"pwdPolicySubentry", "pwdLastSuccess", "authTimestamp", "shadowExpire", unlockTime, retryCount, "passwordExpirationTime",
 		"krbPrincipalExpiration", "krbPasswordExpiration", "entryCSN", "modifyTimestamp", "gidNumber"})
 )
 
@@ -44,8 +50,8 @@ type entry struct {
 
 // policy is a password policy of OpenLDAP. A duration of 0 has no end.
 type policy struct {
-	locks                     bool
-	lockDuration, passwordAge time.Duration
+	locks                               bool
+	lockDuration, passwordAge, idleTime time.Duration
 }
 
 func (e entry) text(attributes ...string) string {
@@ -80,17 +86,23 @@ func (e entry) time(attribute string) time.Time {
 	return time.Time{}
 }
 
+// windowsTime returns the time in an attribute of Active Directory, which counts steps of 100 ns since 1601.
+func (e entry) windowsTime(attribute string) time.Time {
+	const ticksPerSecond, secondsBefore1970 = 10_000_000, 11_644_473_600
+	return time.Unix(e.number(attribute)/ticksPerSecond-secondsBefore1970, 0)
+}
+
 // checkAccount rejects an account that is disabled, locked or expired. Only a bind shows for certain that a timed lock of OpenLDAP
 // has ended, so a login with a password is left to that.
 func (e entry) checkAccount(hasPassword bool, now time.Time) error {
-	const ticksPerSecond, secondsBefore1970, secondsPerDay = 10_000_000, 11_644_473_600, 86_400
+	const secondsPerDay = 86_400
 	hasPassed := func(attribute string) bool { return e.hasAny(attribute) && !now.Before(e.time(attribute)) }
-	flags, ticks, day := e.number(computedFlags), e.number("accountExpires"), e.number("shadowExpire")
+	flags, day := e.number(computedFlags), e.number("shadowExpire")
 	switch {
 	case e.number("userAccountControl")&flagDisabled != 0, e.isTrue("nsAccountLock"), e.isTrue("ds-pwp-account-disabled"),
 		now.Before(e.time("pwdStartTime")):
 		return rejectf("the account is disabled")
-	case ticks > 0 && now.Unix() >= ticks/ticksPerSecond-secondsBefore1970, day > 0 && now.Unix()/secondsPerDay >= day,
+	case e.number("accountExpires") > 0 && !now.Before(e.windowsTime("accountExpires")), day > 0 && now.Unix()/secondsPerDay >= day,
 		hasPassed("pwdEndTime"), hasPassed("krbPrincipalExpiration"):
 		return rejectf("the account has expired")
 	case flags&flagLocked != 0, !hasPassword && e.mayBeLocked(now):
@@ -102,12 +114,34 @@ func (e entry) checkAccount(hasPassword bool, now time.Time) error {
 }
 
 func (e entry) mayBeLocked(now time.Time) bool {
+	if e.isLockedBy389(now) || e.isIdle(now) {
+		return true
+	}
 	if !e.hasAny(lockedTime) {
-		return now.Before(e.time("accountUnlockTime"))
+		return false
 	}
 	since := e.time(lockedTime) // an administrator locks an account with the year 0
 	lasts := func(p policy) bool { return p.locks && (p.lockDuration == 0 || now.Before(since.Add(p.lockDuration))) }
 	return since.Unix() <= 0 || len(e.policies) == 0 || slices.ContainsFunc(e.policies, lasts)
+}
+
+// isLockedBy389 reports a lock of 389 Directory Server. The server marks a lock without an end with the year 1970. An administrator
+// can end a lock by resetting the count of failures, and the time then stays in the entry.
+func (e entry) isLockedBy389(now time.Time) bool {
+	if !e.hasAny(unlockTime) || (e.hasAny(retryCount) && e.number(retryCount) == 0) {
+		return false
+	}
+	until := e.time(unlockTime)
+	return until.Unix() <= 0 || now.Before(until)
+}
+
+// isIdle reports whether OpenLDAP has locked the account because its last bind is older than pwdMaxIdle. No attribute marks such
+// a lock. So if several policies may apply, they must all agree; otherwise one strict policy would lock the users of the others.
+func (e entry) isIdle(now time.Time) bool {
+	allows := func(p policy) bool {
+		return !p.locks || p.idleTime == 0 || !now.After(e.time("pwdLastSuccess").Add(p.idleTime))
+	}
+	return e.hasAny("pwdLastSuccess") && len(e.policies) > 0 && !slices.ContainsFunc(e.policies, allows)
 }
 
 // passwordState is what a search shows about the password of an account.
@@ -121,13 +155,20 @@ type passwordState struct {
 }
 
 func (e entry) passwordState(now time.Time) passwordState {
-	s := passwordState{stamp: e.text(stampAttributes...), lock: e.text(lockedTime, "accountUnlockTime"), version: e.text("entryCSN", "modifyTimestamp")}
+	s := passwordState{stamp: e.text(stampAttributes...), lock: e.text(lockedTime, unlockTime), version: e.text("entryCSN", "modifyTimestamp")}
+	if e.isLockedBy389(now) {
+		s.lock += e.text(retryCount) // each lock without an end has the same time
+	}
 	switch {
 	case e.hasAny("userAccountControl", "pwdLastSet"):
 		hasAllHours := !slices.ContainsFunc(e.found.GetEqualFoldRawAttributeValue("logonHours"), func(hours byte) bool { return hours != 0xff })
 		isHidden := func(attribute string) bool { return !e.hasAny(attribute) }
+		// Soon after a change, a successful bind may have used the previous password. Nothing in the entry changes when the directory
+		// stops accepting that one, so searches would confirm it for ever.
+		mayBeOld := now.Before(e.windowsTime("pwdLastSet").Add(oldPasswordPeriod))
 		s.hasPolicy = true
-		s.isVisible = hasAllHours && !slices.ContainsFunc([]string{"userAccountControl", computedFlags, "pwdLastSet", "accountExpires"}, isHidden)
+		s.isVisible = hasAllHours && !mayBeOld &&
+			!slices.ContainsFunc([]string{"userAccountControl", computedFlags, "pwdLastSet", "accountExpires"}, isHidden)
 	case e.hasAny("pwdChangedTime", "pwdFailureTime"):
 		s.hasPolicy, s.isVisible = true, !e.hidesLock
 	default:
@@ -140,6 +181,9 @@ func (e entry) passwordState(now time.Time) passwordState {
 			deadlines = append(deadlines, e.time("pwdChangedTime").Add(p.passwordAge+time.Second)) // the server counts whole seconds
 		}
 	}
+	if e.isIdle(now) {
+		deadlines = append(deadlines, now)
+	}
 	s.expiries = len(slices.DeleteFunc(deadlines, func(t time.Time) bool { return t.IsZero() || now.Before(t) }))
 	return s
 }
@@ -150,7 +194,7 @@ var errPasswordInDoubt = errors.New("the password or the state of the account ma
 func (s passwordState) confirms(earlier passwordState) bool {
 	hasNewLock := s.lock != "" && s.lock != earlier.lock
 	hasUnknownChange := s.version != earlier.version && !s.hasPolicy && !earlier.hasPolicy
-	return s.stamp == earlier.stamp && s.expiries <= earlier.expiries && !hasNewLock && !hasUnknownChange
+	return s.isVisible && earlier.isVisible && s.stamp == earlier.stamp && s.expiries <= earlier.expiries && !hasNewLock && !hasUnknownChange
 }
 
 // bindState returns what [failedBinds] needs.

@@ -188,7 +188,7 @@ func (c *loginCache) update(l *login, v verdict, err error, checkedAt time.Time)
 	case isIncomplete(err):
 		l.retryAt = checkedAt.Add(c.options.MaxAge / 20)
 	case err != nil, checkedAt.Before(l.checkedAt):
-	case l.hasPassword() && (!v.password.isVisible || !v.password.confirms(l.password)):
+	case l.hasPassword() && !v.password.confirms(l.password):
 		c.endLocked(l, errPasswordInDoubt)
 	default:
 		c.confirmLocked(l, v, checkedAt)

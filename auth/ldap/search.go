@@ -45,7 +45,7 @@ func (l *link) read(dn, filter string, attributes ...string) ([]*goldap.Entry, e
 // readPolicies completes the entry of an account that has a password policy of OpenLDAP.
 func (l *link) readPolicies(o *Options, e *entry) error {
 	const filter, maxPolicies = "(objectClass=pwdPolicy)", 100
-	if !e.hasAny("pwdChangedTime", "pwdFailureTime", lockedTime) {
+	if !e.hasAny("pwdChangedTime", "pwdFailureTime", "pwdLastSuccess", lockedTime) {
 		return nil
 	}
 	// A condition on a hidden attribute is neither true nor false.
@@ -54,7 +54,7 @@ func (l *link) readPolicies(o *Options, e *entry) error {
 		return err
 	}
 	e.hidesLock = len(found) == 0
-	attributes := []string{"pwdLockout", "pwdLockoutDuration", "pwdMaxAge"}
+	attributes := []string{"pwdLockout", "pwdLockoutDuration", "pwdMaxAge", "pwdMaxIdle"}
 	if own := e.found.GetEqualFoldAttributeValue("pwdPolicySubentry"); own != "" {
 		found, err = l.read(own, filter, attributes...)
 	} else {
@@ -68,8 +68,9 @@ func (l *link) readPolicies(o *Options, e *entry) error {
 	}
 	for _, values := range found {
 		p := entry{found: values}
+		seconds := func(attribute string) time.Duration { return time.Duration(p.number(attribute)) * time.Second }
 		e.policies = append(e.policies, policy{locks: p.isTrue("pwdLockout"),
-			lockDuration: time.Duration(p.number("pwdLockoutDuration")) * time.Second, passwordAge: time.Duration(p.number("pwdMaxAge")) * time.Second})
+			lockDuration: seconds("pwdLockoutDuration"), passwordAge: seconds("pwdMaxAge"), idleTime: seconds("pwdMaxIdle")})
 	}
 	return err
 }

@@ -93,6 +93,7 @@ func TestChangesReachOpenConnectionsOfAnAccount(t *testing.T) { testChangesOfAnA
 
 func testChangesOfAnAccount(t *testing.T, options ...string) {
 	server := peers.StartOpenLDAP(t, peers.LDAPUser("carl"), peers.LDAPGroup("ops", "uid=carl"), peers.LDAPGroups(600, "cn=ops"))
+	server.Restart(peers.OpenLDAPNoSizeLimit)
 	options = append(options, "barnabas.ldap.max.age.ms=8000", "barnabas.http.listeners=HTTP://127.0.0.1:0",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config="+strings.Replace(fixture.PlainLogin, ";", ` username="alice" password="secret";`, 1))
 	b, admin := fixture.StartWithACLs(t, append(options, server.Settings()...)...)

@@ -25,9 +25,9 @@ barnabas cert ca --name people
 barnabas cert server localhost --name broker
 for person in admin alice bob; do
 	printf '%s\n' security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN \
-		"sasl.jaas.config=$plain username=\"$person\" password=\"$person-secret\";" > $person.password
+		"sasl.jaas.config=$plain username=\"$person\" password=\"$person-Secret-1\";" > $person.password
 	if [ $person = admin ]; then continue; fi
-	echo $person-secret | kinit -c FILE:$person.cache $person
+	echo $person-Secret-1 | kinit -c FILE:$person.cache $person
 	printf '%s\n' security.protocol=SASL_PLAINTEXT sasl.kerberos.service.name=kafka \
 		"sasl.jaas.config=$kerberos useTicketCache=true ticketCache=\"$person.cache\";" > $person.ticket
 	barnabas cert client $person
@@ -53,7 +53,7 @@ listener.name.ssl.ssl.client.auth=required
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:admin;User:CN=broker
 sasl.enabled.mechanisms=GSSAPI,PLAIN
-listener.name.sasl_plaintext.plain.sasl.jaas.config=$plain username="admin" password="admin-secret" user_admin="admin-secret";
+listener.name.sasl_plaintext.plain.sasl.jaas.config=$plain username="admin" password="admin-Secret-1" user_admin="admin-Secret-1";
 listener.name.sasl_plaintext.gssapi.sasl.jaas.config=$kerberos isInitiator=false useKeyTab=true storeKey=true keyTab="$KEYTAB" principal="kafka/localhost";
 barnabas.ldap.lookup.enable=true
 barnabas.ldap.certificate.authorities=$(openssl x509 -in certs/ca.pem -noout -subject -nameopt RFC2253 | cut -d= -f2-)
@@ -65,7 +65,7 @@ done
 
 # The following functions use the variables site, person and login. Each by_ function prints what the person can read.
 web() {
-	local credentials=(-u $person:$person-secret)
+	local credentials=(-u $person:$person-Secret-1)
 	if [ $login = certificate ]; then credentials=(--cert certs/$person.pem); fi
 	curl -sS --noproxy '*' --cacert certs/ca.pem "${credentials[@]}" "$@"
 }
@@ -74,7 +74,7 @@ page() {
 	rm -f cookies
 	local browser=(curl -sS --noproxy '*' --cacert certs/ca.pem -b cookies -c cookies) url=https://${console[$site]}
 	local token=$("${browser[@]}" $url/login | sed -n 's/.*name="token" value="\([^"]*\)".*/\1/p')
-	"${browser[@]}" $url/login --data-urlencode "token=$token" -d user=$person -d password=$person-secret
+	"${browser[@]}" $url/login --data-urlencode "token=$token" -d user=$person -d password=$person-Secret-1
 	"${browser[@]}" "$url$1"
 }
 by_kafka() {
@@ -192,11 +192,12 @@ func TestDenyHoldsForEachLoginAndAtTheMirror(t *testing.T) {
 // startOpenLDAPWithKDC returns the variables for twoSites. bob is a member of contractors only through his primary group.
 func startOpenLDAPWithKDC(t *testing.T) []string {
 	bob := strings.TrimSuffix(peers.LDAPUser("bob"), "\n") + "objectClass: posixAccount\nuidNumber: 7\ngidNumber: 7\nhomeDirectory: /\n\n"
-	slapd := peers.StartOpenLDAP(t, peers.LDAPUser("alice"), peers.LDAPGroup("analysts", "uid=alice"), bob,
+	people := strings.ReplaceAll(peers.LDAPUser("alice")+bob, "-secret", "-Secret-1") // Active Directory needs complex passwords
+	slapd := peers.StartOpenLDAP(t, people, peers.LDAPGroup("analysts", "uid=alice"),
 		"dn: cn=Contractors,"+peers.OpenLDAPBase+"\nobjectClass: posixGroup\ngidNumber: 7\n\n")
 	kdc := kerberostest.StartKDC(t)
-	kdc.AddUser("alice", "alice-secret")
-	kdc.AddUser("bob", "bob-secret")
+	kdc.AddUser("alice", "alice-Secret-1")
+	kdc.AddUser("bob", "bob-Secret-1")
 	kdc.AddService("kafka/localhost")
 	return []string{"KRB5_CONFIG=" + kdc.Conf(), "KEYTAB=" + kdc.KeytabPath("kafka/localhost"), "GROUP=cn=contractors," + peers.OpenLDAPBase,
 		"SETTINGS=" + strings.Join(append(slapd.Settings(), "barnabas.ldap.kerberos.realms="+kerberostest.Realm), "\n")}
@@ -209,7 +210,7 @@ func startSambaWithPeople(t *testing.T) []string {
 		return nil
 	}
 	for _, name := range []string{"alice", "bob", "kafka"} {
-		samba.Run("", "samba-tool", "user", "create", name, name+"-secret")
+		samba.Run("", "samba-tool", "user", "create", name, name+"-Secret-1")
 	}
 	const users = "CN=Users,DC=example,DC=com"
 	samba.Modify("dn: CN=contractors," + users + "\nobjectClass: group\nsAMAccountName: contractors\nmember: CN=bob," + users + "\n\n" +
@@ -217,7 +218,7 @@ func startSambaWithPeople(t *testing.T) []string {
 		"replace: msDS-SupportedEncryptionTypes\nmsDS-SupportedEncryptionTypes: 24\n")
 	samba.Run("", "samba-tool", "group", "addmembers", "Windows Authorization Access Group", "kafka")
 	samba.Run("", "samba-tool", "domain", "exportkeytab", samba.Dir+"/keytab", "--principal", "kafka/localhost")
-	samba.Run("kafka-secret", "tee", samba.Dir+"/password")
+	samba.Run("kafka-Secret-1", "tee", samba.Dir+"/password")
 	_, sid, _ := strings.Cut(samba.Run("", "samba-tool", "group", "show", "contractors"), "objectSid: ")
 	settings := []string{"barnabas.kerberos.pac.enable=true", "barnabas.ldap.urls=ldaps://localhost", "barnabas.ldap.base.dn=dc=example,dc=com",
 		"barnabas.ldap.truststore.location=" + samba.Dir + "/ca.pem", "barnabas.ldap.kerberos.realms=" + peers.SambaRealm,

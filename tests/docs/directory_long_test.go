@@ -24,9 +24,9 @@ const directoryFunctions = `
 kafka-console-producer.sh() (apache org.apache.kafka.tools.ConsoleProducer "$@")
 rdkafka() { kcat -b localhost:9094 -X security.protocol=SASL_SSL -X ssl.ca.location=certs/ca.pem "$@"; }
 by_ticket() { rdkafka -X sasl.mechanism=GSSAPI -X sasl.kerberos.min.time.before.relogin=0 "$@"; }
-by_password() { rdkafka -X sasl.mechanism=PLAIN -X sasl.username=alice -X sasl.password=alice-secret "$@"; }
+by_password() { rdkafka -X sasl.mechanism=PLAIN -X sasl.username=alice -X sasl.password=Correct-horse-7 "$@"; }
 by_java() (apache -Djava.security.krb5.conf=$KRB5_CONFIG org.apache.kafka.tools.TopicCommand --bootstrap-server localhost:9094 --list --command-config $1)
-by_http() { curl -sS --cacert certs/ca.pem -u alice:alice-secret -w ' %{http_code}\n' https://localhost:9081$1; }
+by_http() { curl -sS --cacert certs/ca.pem -u alice:Correct-horse-7 -w ' %{http_code}\n' https://localhost:9081$1; }
 browser() { curl -sS --noproxy '*' $BROWSER$1; }
 # sees_only_orders COMMAND expects that a Deny hides the topic salaries.
 sees_only_orders() { prints orders "$@"; fails grep salaries prints.out; }
@@ -43,7 +43,7 @@ deny() {
 `
 
 const checksWithSamba = `
-echo alice-secret | KRB5CCNAME=FILE:short kinit -l 20s -S kafka/localhost alice
+echo Correct-horse-7 | KRB5CCNAME=FILE:short kinit -l 20s -S kafka/localhost alice
 KRB5CCNAME=FILE:short launch short by_ticket -C -t orders -u
 eventually grep from-java short.log
 barnabas topic create salaries
@@ -87,14 +87,17 @@ func TestDirectoryGuideRunsAsWritten(t *testing.T) {
 	if samba == nil {
 		return
 	}
-	samba.Run("", "samba-tool", "user", "create", "alice", "alice-secret")
+	samba.Run("", "samba-tool", "user", "create", "alice", "Correct-horse-7")
 	const group = "dn: CN=%[1]s,CN=Users,DC=example,DC=com\nobjectClass: group\nsAMAccountName: %[1]s\nmember: CN=%[2]s,CN=Users,DC=example,DC=com\n\n"
 	var groups strings.Builder
 	for i := range 600 {
 		fmt.Fprintf(&groups, group, fmt.Sprint("team-", i), "alice")
 	}
 	samba.Modify(groups.String() + fmt.Sprintf(group, "analysts", "team-0"))
-	slapd := peers.StartOpenLDAP(t, peers.LDAPUser("alice"), peers.LDAPGroups(600, "uid=alice"), peers.LDAPGroup("analysts", "cn=team-0"))
+	samba.BackdatePasswords("alice")
+	slapd := peers.StartOpenLDAP(t, strings.Replace(peers.LDAPUser("alice"), "alice-secret", "Correct-horse-7", 1),
+		peers.LDAPGroups(600, "uid=alice"), peers.LDAPGroup("analysts", "cn=team-0"))
+	slapd.Restart(peers.OpenLDAPNoSizeLimit)
 
 	w := insert(t, parse(t, "directory.md", ""),
 		walk.Before("samba-tool", functions+"printf "+peers.SambaAdminPassword+" > administrator.password\ncp "+samba.Dir+"/ca.pem directory-ca.pem\n"),
@@ -130,7 +133,7 @@ func serveBrowser(t *testing.T, console string) string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text := leave(fmt.Sprintf("location.href = %q", console+"/topics"))
 		if r.URL.Path == "/login" {
-			text = leave(`{const f = document.querySelector("form.login"); f.user.value = "alice"; f.password.value = "alice-secret"; f.requestSubmit()}`)
+			text = leave(`{const f = document.querySelector("form.login"); f.user.value = "alice"; f.password.value = "Correct-horse-7"; f.requestSubmit()}`)
 		}
 		fmt.Fprintln(w, text)
 	}))

@@ -29,9 +29,11 @@ func TestNamesAndStatesOfActiveDirectory(t *testing.T) {
 	}
 	reasons := map[string]string{"disabled": "is disabled", "expired": "has expired", "locked": "is locked",
 		"reset": "has to be changed", "changed": "log in again"}
-	for _, user := range []string{"svc", "jdoe", "disabled", "expired", "locked", "reset", "changed"} {
+	users := []string{"svc", "jdoe", "disabled", "expired", "locked", "reset", "changed"}
+	for _, user := range users {
 		samba.Run("", "samba-tool", "user", "create", user, password)
 	}
+	samba.BackdatePasswords(users...)
 	samba.Run("", "samba-tool", "group", "addmembers", "Windows Authorization Access Group", "svc")
 	set("CN=jdoe,CN=Users,", "userPrincipalName", "john.doe@mail.example.org")
 	set("", "lockoutThreshold", "3")
@@ -80,10 +82,26 @@ func TestNamesAndStatesOfActiveDirectory(t *testing.T) {
 		if err := sessions[user].Validity(); !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", user, err)
 		}
-		if _, err := logIn(user, password); err == nil {
+		if _, err := logIn(user, password); err == nil && user != "changed" {
 			t.Errorf("%s logs in", user)
 		}
 	}
+
+	// The domain accepts the previous password for another minute. Its client logs in again, and then only keeps its connection.
+	old, err := logIn("changed", password)
+	if err != nil || old.ExpiresAt.IsZero() {
+		t.Fatalf("the previous password gives %v, %v", old, err)
+	}
+	testkit.Eventually(t, "the end of the previous password", func() bool {
+		search := exec.Command("ldapsearch", "-x", "-H", "ldaps://127.0.0.1", "-D", "changed@example.com", "-w", password, "-b", "", "-s", "base")
+		search.Env = append(os.Environ(), samba.Env...)
+		return search.Run() != nil
+	}, testkit.Within(2*time.Minute), testkit.Every(2*time.Second))
+	testkit.Eventually(t, "the end of its session", func() bool { return old.Validity() != nil })
+	if _, err := logIn("changed", password); err == nil {
+		t.Error("the previous password logs in after its period")
+	}
+
 	set("", "lockoutDuration", "-10000000") // one second
 	testkit.Eventually(t, "a login after the lock", func() bool {
 		_, err := logIn("locked", password)

@@ -74,8 +74,7 @@ func TestServiceAccountOfActiveDirectory(t *testing.T) {
 	expect("created", create("by-ann", "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true")...)
 	expect("by-ann", kcat...)
 
-	// The service itself logs in too, from here on by UDP.
-	samba.Run("", "sed", "-i", "/udp_preference_limit/d", samba.Conf)
+	// The service itself logs in too.
 	expect("userPrincipalName", doctor...)
 	set("userPrincipalName", service)
 	addKey("kafkalocalhost") // the directory has this key after the next change of the password

@@ -12,8 +12,11 @@ import (
 // The entries that [StartOpenLDAP] creates.
 const (
 	OpenLDAPBase    = "dc=example,dc=com"
-	OpenLDAPService = "cn=kafka," + OpenLDAPBase // may read everything but passwords, without a size limit
+	OpenLDAPService = "cn=kafka," + OpenLDAPBase // may read everything but passwords
 )
+
+// OpenLDAPNoSizeLimit is a line for [OpenLDAP.Restart]. With it, the service account can read more than 500 entries.
+const OpenLDAPNoSizeLimit = `limits dn.exact="` + OpenLDAPService + `" size=unlimited`
 
 // OpenLDAP is a server on free ports of the loopback interface.
 type OpenLDAP struct {
@@ -26,6 +29,8 @@ type OpenLDAP struct {
 	dir string
 }
 
+// slapdConf has the schemas, the indexes and the access rules with which Debian sets a server up. The module ppolicy does nothing
+// until a test adds its overlay. The rest names the server's files and its administrator.
 const slapdConf = `include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
 include /etc/ldap/schema/inetorgperson.schema
@@ -37,14 +42,13 @@ TLSCertificateFile cert.pem
 TLSCertificateKeyFile key.pem
 database mdb
 directory .
-dbnosync
 suffix ` + OpenLDAPBase + `
 rootdn cn=root,` + OpenLDAPBase + `
 rootpw root-secret
-index objectClass,member,memberUid,uid eq
-limits dn.exact="` + OpenLDAPService + `" size=unlimited
-access to attrs=userPassword by * auth
-access to * by users read
+index objectClass,cn,uid,uidNumber,gidNumber,member,memberUid eq
+access to attrs=userPassword by self write by anonymous auth by * none
+access to attrs=shadowLastChange by self write by * read
+access to * by * read
 `
 
 // StartOpenLDAP starts a server that also has the given entries, which are in LDIF.

@@ -38,7 +38,7 @@ func (c *Cache) SambaDomainFiles() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return c.install("samba-domain", string(version), func(dir string) error {
+	return c.install("samba-domain", string(version)+sambaConf, func(dir string) error {
 		conf := filepath.Join(dir, "smb.conf")
 		if err := os.WriteFile(conf, []byte(strings.ReplaceAll(sambaConf, "DIR", dir)), 0o600); err != nil {
 			return err
@@ -48,10 +48,13 @@ func (c *Cache) SambaDomainFiles() (string, error) {
 		if err != nil {
 			return err
 		}
-		return run(dir, "samba-tool", "domain", "passwordsettings", "set", "-s", conf, "--max-pwd-age", "0", "--min-pwd-age", "0", "--complexity", "off")
+		// The domain stays in the cache for longer than the 42 days that a password lasts.
+		return run(dir, "samba-tool", "user", "setexpiry", "-s", conf, "Administrator", "--noexpiry")
 	})
 }
 
+// sambaConf lets Samba run from one folder, on loopback, and on a file system without extended attributes. It leaves out the services
+// that need the system's folders and DNS. The one shortened time is that for a previous password, from 60 minutes to 1.
 const sambaConf = `[global]
 netbios name = DC
 realm = ` + SambaRealm + `
@@ -60,7 +63,7 @@ server role = active directory domain controller
 server services = ldap, kdc
 interfaces = 127.0.0.1
 bind interfaces only = yes
-old password allowed period = 0
+old password allowed period = 1
 private dir = DIR/private
 binddns dir = DIR/dns
 state directory = DIR
@@ -80,6 +83,7 @@ path = DIR/sysvol
 path = DIR/sysvol/example.com/scripts
 `
 
+// sambaKerberosConf lets clients work without DNS.
 const sambaKerberosConf = `[libdefaults]
  default_realm = ` + SambaRealm + `
  dns_lookup_kdc = false
@@ -87,7 +91,6 @@ const sambaKerberosConf = `[libdefaults]
  dns_canonicalize_hostname = false
  qualify_shortname = ""
  rdns = false
- udp_preference_limit = 1
 [realms]
  ` + SambaRealm + ` = {
   kdc = 127.0.0.1:88
@@ -118,6 +121,7 @@ func StartSamba(t testing.TB) *Samba {
 func (s *Samba) Start() {
 	s.t.Helper()
 	var err error
+	// The model "single" has one process, which Kill can end.
 	s.Process, err = startProcess(s.Dir+"/samba.log", s.Dir, s.Env, "/usr/sbin/samba", "--foreground", "--no-process-group", "--debug-stdout",
 		"--model", "single", "-s", s.Dir+"/smb.conf")
 	failOn(s.t, err)
@@ -137,6 +141,22 @@ func (s *Samba) Run(input, program string, args ...string) string {
 func (s *Samba) Modify(ldif string) {
 	s.t.Helper()
 	s.Run(ldif, "ldapmodify", "-a", "-x", "-H", "ldaps://127.0.0.1", "-D", "Administrator@"+SambaRealm, "-w", SambaAdminPassword)
+}
+
+// backdateScript writes to the database, because no request over LDAP may choose pwdLastSet. The control bypasses that rule.
+const backdateScript = `import sys, time, samba.auth, samba.param, samba.samdb
+settings = samba.param.LoadParm()
+settings.load_default()
+db = samba.samdb.SamDB(session_info=samba.auth.system_session(), lp=settings)
+for user in sys.argv[1:]:
+    db.modify_ldif("dn: CN=%s,CN=Users,DC=example,DC=com\nchangetype: modify\nreplace: pwdLastSet\npwdLastSet: %d\n"
+        % (user, samba.unix2nttime(int(time.time()) - 86400)), controls=["local_oid:1.3.6.1.4.1.7165.4.3.12:0"])
+`
+
+// BackdatePasswords makes the passwords of users a day old. A broker does not trust its searches for a password that is new.
+func (s *Samba) BackdatePasswords(users ...string) {
+	s.t.Helper()
+	s.Run(backdateScript, "/usr/bin/python3", append([]string{"-"}, users...)...) // only the system's Python has Samba's modules
 }
 
 // writeLocalCertificate writes ca.pem, and key.pem and cert.pem for a server on this machine.

@@ -90,6 +90,8 @@ var onRequest = []tool{
 	{"Samba", "samba-ad-dc", file("/usr/lib/*/samba/ldb/samba_dsdb.so")},
 	{"Samba's schema", "samba-ad-provision", file("/usr/share/samba/setup/provision.ldif")},
 
+	{"dscreate", "389-ds-base", nil}, // sets up 389 Directory Server
+
 	// These send the PROXY protocol.
 	{"haproxy", "haproxy", nil},
 	{"nginx", "nginx", nil},
