@@ -19,8 +19,11 @@ func (s *session) barrier() error { return s.retry(s.chroot+aclPath, s.barrierOn
 
 // barrierOnce is one attempt of barrier. ZooKeeper's sync would not do: the ensemble's leader treats it as a read, although a
 // follower may apply a write first. A transaction waits for those before it, also one that changes nothing or fails.
-func (s *session) barrierOnce() error {
-	_, err := s.multiUnfenced(s.chroot, []any{&zk.CheckVersionRequest{Path: aclPath, Version: -1}})
+func (s *session) barrierOnce() error { return s.reachLeader(aclPath) }
+
+// reachLeader passes a transaction through the leader of the ensemble. It only checks a znode, which may be missing or private.
+func (s *session) reachLeader(path string) error {
+	_, err := s.multiUnfenced(s.chroot, []any{&zk.CheckVersionRequest{Path: path, Version: -1}})
 	if errors.Is(err, zk.ErrNoNode) || errors.Is(err, zk.ErrNoAuth) {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,8 +18,9 @@ import (
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
-// startSlowObserver starts an ensemble of a server that votes and an observer that gets every change late.
-func startSlowObserver(t *testing.T, delay time.Duration) (server, observer *peers.ZooKeeper) {
+// startSlowObserver starts an ensemble of a server that votes and an observer that gets every change late. While
+// isCutOff is true, nothing passes between the two.
+func startSlowObserver(t *testing.T, delay time.Duration, isCutOff *atomic.Bool) (server, observer *peers.ZooKeeper) {
 	t.Helper()
 	tools.Need(t, "java", "mvn")
 	cache := peers.CacheFor(t)
@@ -42,8 +44,8 @@ func startSlowObserver(t *testing.T, delay time.Duration) (server, observer *pee
 				in.Close()
 				continue
 			}
-			go io.Copy(out, in)
-			go forwardLater(in, out, delay)
+			go io.Copy(droppingWriter{out, isCutOff}, in)
+			go forwardLater(droppingWriter{in, isCutOff}, out, delay)
 		}
 	}()
 	start := func(id, leaderPort, kind string) *peers.ZooKeeper {
@@ -54,7 +56,7 @@ func startSlowObserver(t *testing.T, delay time.Duration) (server, observer *pee
 		if err := os.WriteFile(filepath.Join(dir, "zookeeper", "myid"), []byte(id), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		z, err := cache.StartZooKeeperWith(dir, map[string]string{"initLimit": "10", "syncLimit": "10", "standaloneEnabled": "false", "peerType": kind,
+		z, err := cache.StartZooKeeperWith(dir, map[string]string{"initLimit": "10", "syncLimit": "5", "standaloneEnabled": "false", "peerType": kind,
 			"server.1": "127.0.0.1:" + leaderPort + ":" + ports[1] + ":participant", "server.2": "127.0.0.1:" + ports[2] + ":" + ports[3] + ":observer"})
 		if err != nil {
 			t.Fatal(err)
@@ -64,6 +66,18 @@ func startSlowObserver(t *testing.T, delay time.Duration) (server, observer *pee
 	}
 	_, proxyPort, _ := net.SplitHostPort(proxy.Addr().String())
 	return start("1", ports[0], "participant"), start("2", proxyPort, "observer")
+}
+
+type droppingWriter struct {
+	io.Writer
+	drops *atomic.Bool
+}
+
+func (w droppingWriter) Write(b []byte) (int, error) {
+	if w.drops.Load() {
+		return len(b), nil
+	}
+	return w.Writer.Write(b)
 }
 
 // forwardLater copies what it reads, each piece after a delay.
@@ -92,7 +106,7 @@ func forwardLater(to io.Writer, from io.Reader, delay time.Duration) {
 
 // A log that took the defaults for the settings of its topic could delete records that are to be kept.
 func TestNewReplicaHasTheSettingsThatItsServerHasYetToHearOf(t *testing.T) {
-	server, observer := startSlowObserver(t, 200*time.Millisecond)
+	server, observer := startSlowObserver(t, 200*time.Millisecond, new(atomic.Bool))
 	c := &cluster{T: t, connect: server.Addr + "/kafka", stores: map[int32]*zkstore.Store{}}
 	first := c.start(1)
 	c.connect = observer.Addr + "/kafka"

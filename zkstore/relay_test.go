@@ -24,6 +24,12 @@ type zkRequest []byte
 func (r zkRequest) op() int32            { return int32(binary.BigEndian.Uint32(r[8:])) }
 func (r zkRequest) has(text string) bool { return bytes.Contains(r, []byte(text)) }
 
+// renewsLease reports whether a request is a transaction that begins with a check of /cluster/id.
+func (r zkRequest) renewsLease() bool {
+	const opCheck = 13
+	return r.op() == opMulti && binary.BigEndian.Uint32(r[12:]) == opCheck && r.has("/cluster/id")
+}
+
 // continuesSession reports whether the first request of a connection has a session id.
 func (r zkRequest) continuesSession() bool { return binary.BigEndian.Uint64(r[20:]) != 0 }
 
@@ -36,8 +42,8 @@ type relay struct {
 	// If isRestored is true, the relay closes each connection that continues a session. A server that was restored from an older copy
 	// does so, because the client has seen newer transactions.
 	isRestored atomic.Bool
-	// filter gets each request but the first of a connection. If it returns true, the relay sends the request.
-	// Otherwise the function may send it later.
+	// filter gets each request but the first of a connection, and the renewals of the lease. If it returns true, the relay sends
+	// the request. Otherwise the function may send it later.
 	filter atomic.Pointer[func(r zkRequest, send func()) bool]
 
 	mu    sync.Mutex
@@ -104,7 +110,7 @@ func (r *relay) serve(in net.Conn) {
 		}
 		send := func() { out.Write(request) }
 		filter := r.filter.Load()
-		if isFirst || filter == nil || (*filter)(request, send) {
+		if isFirst || filter == nil || request.renewsLease() || (*filter)(request, send) {
 			send()
 		}
 	}

@@ -128,6 +128,7 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	s.conn = conn
 	select {
 	case <-ready:
+		go s.lease.renew(s.ended, func() error { return s.reachLeader(clusterIDPath) })
 		return s, nil
 	case err = <-authFailed:
 		opts.events.authFailures.Add(1)
@@ -368,8 +369,10 @@ func (s *session) list(path string) (names []string, err error) {
 // ensurePaths creates the given znodes and their parents, if they do not exist.
 func (s *session) ensurePaths(aclFor func(path string) []zk.ACL, paths ...string) error {
 	var all []string // parents first
+	wanted := map[string]bool{}
 	for _, path := range paths {
 		path = s.chroot + path
+		wanted[path] = true
 		for i := 1; i <= len(path); i++ {
 			if i == len(path) || path[i] == '/' {
 				all = append(all, path[:i])
@@ -379,7 +382,7 @@ func (s *session) ensurePaths(aclFor func(path string) []zk.ACL, paths ...string
 	slices.Sort(all)
 	all = slices.Compact(all)
 	for range maxAttempts {
-		missing, err := s.missingPaths(all)
+		missing, err := s.missingPaths(all, wanted)
 		if err != nil || len(missing) == 0 {
 			return err
 		}
@@ -404,15 +407,19 @@ func (s *session) ensurePaths(aclFor func(path string) []zk.ACL, paths ...string
 	return errTooManyAttempts(paths[0])
 }
 
-// missingPaths returns the paths that do not exist, in the order given.
-func (s *session) missingPaths(paths []string) (missing []string, err error) {
+// missingPaths returns the paths that do not exist, in the order given. The paths that are not wanted are ancestors of the others.
+func (s *session) missingPaths(paths []string, wanted map[string]bool) (missing []string, err error) {
 	exists := make([]bool, len(paths))
 	err = parallel(len(paths), func(i int) error {
 		err := s.read(paths[i], func(conn *zk.Conn, rooted string) (err error) {
 			exists[i], _, err = conn.Exists(rooted)
 			return err
 		})
-		if err != nil {
+		// An ancestor may be private, as in an ensemble that several teams share. Since 3.8.4, ZooKeeper then denies even this request,
+		// but only if the znode exists. Its ACL does not apply to its children, so the broker needs to know no more.
+		if errors.Is(err, zk.ErrNoAuth) && !wanted[paths[i]] {
+			exists[i] = true
+		} else if err != nil {
 			return fmt.Errorf("look for %s in ZooKeeper: %w", paths[i], err)
 		}
 		return nil

@@ -49,6 +49,7 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 		sasl := map[string]string{"authProvider.sasl": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"}
+		sasl["maxClientCnxns"] = "0" // the parallel tests together can have more than 60 connections from this one address
 		if server, err = cache.StartZooKeeperWith(dir, sasl, "-Djava.security.auth.login.config="+dir+"/jaas"); err != nil {
 			panic(err)
 		}

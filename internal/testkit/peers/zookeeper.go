@@ -75,7 +75,10 @@ func runZooKeeper(dir, classPath, addr string, more map[string]string, wrap, jvm
 		return nil, err
 	}
 	_, port, _ := strings.Cut(addr, ":")
-	config := map[string]string{"tickTime": "2000", "dataDir": data, "clientPort": port, "maxClientCnxns": "0", "admin.enableServer": "false"}
+	config := map[string]string{"dataDir": data, "clientPort": port,
+		"tickTime":           "2000",  // as in ZooKeeper's sample configuration
+		"admin.enableServer": "false", // each server would take port 8080
+	}
 	if more["ssl.keyStore.location"] != "" {
 		delete(config, "clientPort")
 		config["secureClientPort"], config["serverCnxnFactory"] = port, "org.apache.zookeeper.server.NettyServerCnxnFactory"
@@ -85,7 +88,7 @@ func runZooKeeper(dir, classPath, addr string, more map[string]string, wrap, jvm
 		return nil, err
 	}
 	command := slices.Concat(wrap, []string{"java"}, ToolJVM, jvm,
-		[]string{"-Dzookeeper.forceSync=no", "-cp", classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", path})
+		[]string{"-cp", classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", path})
 	p, err := startProcess(filepath.Join(dir, "zookeeper.log"), dir, nil, command[0], command[1:]...)
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func (c *Cache) StartEnsembleOn(machines []Machine, dir string, config map[strin
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]string{"initLimit": "30", "syncLimit": "10"}
+	all := map[string]string{"initLimit": "10", "syncLimit": "5"} // they have no defaults; these are from ZooKeeper's sample configuration
 	for i := 0; i < servers && servers > 1; i++ {
 		all[fmt.Sprint("server.", i+1)] = fmt.Sprintf("%s:%d:%d", cmp.Or(machines[i].Host, "127.0.0.1"), ports[2*i], ports[2*i+1])
 	}

@@ -72,7 +72,7 @@ has_brokers 3
 func (s *scenario) startZooKeeper(port, config string, jvm ...string) {
 	jars, jarsErr := s.cache.Jars("3.9.2")
 	classPath, err := s.cache.ToolClassPath(jars)
-	config += "dataDir=zookeeper\ntickTime=2000\nforceSync=no\nadmin.enableServer=false\n"
+	config += "dataDir=zookeeper\ntickTime=2000\nadmin.enableServer=false\n"
 	if err := errors.Join(jarsErr, err, os.WriteFile(filepath.Join(s.dir, "zoo.cfg"), []byte(config), 0o644)); err != nil {
 		s.t.Fatal(err)
 	}

@@ -58,8 +58,7 @@ func firstServer(c *cluster.Cluster) (cluster.Server, error) {
 // then miss some of them. So the other servers refuse the brokers until these have their sessions.
 func (s *scene) startOnZooKeeper(sit situation, options cluster.Options) {
 	options.ZooKeeperServers, options.ZooKeeperMachines, options.ZooKeeperName = 3, true, sit.hasOneName
-	options.ZooKeeperConfig = map[string]string{"initLimit": "10", "syncLimit": "5"} // as in ZooKeeper's sample configuration
-	options.ZooKeeperJVM = []string{"-XX:-UsePerfData"}                              // its file is named by the process id, which is not unique here
+	options.ZooKeeperJVM = []string{"-XX:-UsePerfData"} // its file is named by the process id, which is not unique here
 	maps.Copy(options.Config, map[string]string{
 		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "allow.everyone.if.no.acl.found": "true"})
 	s.c = cluster.NewForTest(s.T, options)
