@@ -20,7 +20,7 @@ func openObjectStore(opts Options, kind metadata.StoreKind) (objectstore.Store, 
 			"because brokers of Apache Kafka cannot read its objects: set " + config.RemoteURLKey + " after the migration")
 	}
 	storeOptions := objectstore.OptionsOf(c)
-	storeOptions.Scheduler = opts.scheduler
+	storeOptions.Scheduler, storeOptions.Logger = opts.scheduler, opts.Logger
 	return objectstore.Open(storeOptions, opts.extensions().OpenBucket)
 }
 

@@ -39,6 +39,14 @@ func (x *examination) checkBucketPolicies(ctx context.Context, store objectstore
 		x.add("storage", Problem, advice,
 			"a lifecycle rule of the bucket would archive records, which cannot be read then: %q", policies.Archiving)
 	}
+	if policies.ArchiveTier != "" {
+		x.add("storage", Problem, "Remove that configuration, or give it a prefix outside that of the cluster.",
+			"an archive tier of Intelligent-Tiering would archive records, which cannot be read then: %q", policies.ArchiveTier)
+	}
+	if policies.TiersErr != nil {
+		x.add("storage", Warning, "Give the keys s3:GetIntelligentTieringConfiguration, or check yourself that the bucket has no archive tier.",
+			"objects get the class INTELLIGENT_TIERING, whose archive tiers would make records unreadable, and these cannot be listed: %v", policies.TiersErr)
+	}
 	if policies.RulesErr != nil {
 		x.add("storage", Skipped, "Give the keys s3:GetLifecycleConfiguration, or look at the rules yourself.",
 			"the lifecycle rules of the bucket cannot be read: %v", policies.RulesErr)

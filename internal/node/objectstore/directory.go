@@ -41,7 +41,7 @@ const (
 )
 
 func openDirectory(o Options, name string) (Store, error) {
-	if o != (Options{URL: o.URL, IsPatient: o.IsPatient, HostRule: o.HostRule, StallTimeout: o.StallTimeout, Scheduler: o.Scheduler}) {
+	if o != (Options{URL: o.URL, IsPatient: o.IsPatient, HostRule: o.HostRule, StallTimeout: o.StallTimeout, Scheduler: o.Scheduler, Logger: o.Logger}) {
 		return nil, errors.New(SettingPrefix + "url names a directory, which has no endpoint, region, ca.file, credentials.file, " +
 			"path.style, sse or class")
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net/url"
 	"slices"
 	"strings"
@@ -16,8 +17,8 @@ import (
 
 // Store is a prefix in a bucket, or a directory. Keys are relative to it, with slashes between their parts.
 type Store interface {
-	// Put writes a new object. It tries once, unless a busy server has rejected it: a second try needs a new key. After an error the object may exist,
-	// whole or in part, or appear later. Put does not use body after it has returned.
+	// Put writes a new object. After an error the object may exist, whole or in part, or appear later, so another call needs a
+	// new key. Put does not use body after it has returned.
 	Put(ctx context.Context, key string, body []byte) error
 	// Read fills all of dst with the bytes from pos on, or fails. An empty dst needs no request.
 	Read(ctx context.Context, key string, pos int64, dst []byte) error
@@ -60,9 +61,11 @@ type Options struct {
 	KMSKeyID        string           // the key for aws:kms; that of the account
 	StorageClass    string           // of new objects; the bucket's default
 	StallTimeout    time.Duration    // how long a request may make no progress; 30 s
-	// IsPatient repeats each request for about half a minute while the server says that it is busy. It is for commands, which
-	// have no next pass.
+	// IsPatient repeats each request for about half a minute while the server says that it is busy, and also repeats a
+	// write that has stalled. It is for commands, which have no next pass.
 	IsPatient bool
+	// Logger gets the failures that no call returns. It may be nil.
+	Logger *slog.Logger
 	// Scheduler lets the requests of a node in while an object is hashed and sent. It may be nil.
 	Scheduler *timeslice.Scheduler
 }

@@ -30,7 +30,9 @@ func installCeph(dir string) error {
 	return nil
 }
 
-// cephConfig is for one monitor, one storage daemon that keeps its objects in memory, and the gateway.
+// cephConfig is for one monitor, one storage daemon that keeps its objects in memory, and the gateway. The settings
+// let them run from a folder on one machine, without keyrings or a block device; paxos_propose_interval shortens their start, from
+// 1 s for each change. The gateway has only its address and a key for aws:kms.
 const cephConfig = `[global]
 fsid = {id}
 mon_host = v2:{monitor}

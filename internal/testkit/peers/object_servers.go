@@ -40,6 +40,7 @@ func (s *ObjectStore) waitForExit() error {
 }
 
 func (s *ObjectStore) startSeaweedFS(installed string, ports []int) error {
+	// It stays on loopback, with free ports. By default a volume has 30 GB, and a small disk has room for too few of them.
 	args := []string{"-logtostderr", "server", "-dir=data", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
 		"-master.volumeSizeLimitMB=1024", "-volume.max=100", "-s3", "-s3.port.iceberg=0", "-s3.cert.file=" + s.CAFile, "-s3.key.file=" + s.keyFile}
 	for i, part := range []string{"s3", "master", "volume", "filer"} {
@@ -58,12 +59,14 @@ func (s *ObjectStore) startSeaweedFS(installed string, ports []int) error {
 }
 
 func (s *ObjectStore) startMinIO(installed string, ports []int) error {
+	// The console would take another port, and the check for updates needs the internet. Without a key, MinIO has no aws:kms.
 	env := []string{"MINIO_ROOT_USER=" + s.AccessKey, "MINIO_ROOT_PASSWORD=" + s.SecretKey, "MINIO_BROWSER=off", "MINIO_UPDATE=off",
 		"MINIO_KMS_SECRET_KEY=" + KMSKeyID + ":" + base64.StdEncoding.EncodeToString([]byte(randomHex(16)))}
 	return s.start(env, filepath.Join(installed, "env/bin/minio"), "server", "--certs-dir", filepath.Dir(s.CAFile),
 		"--address", loopbackAddress(ports[0]), filepath.Join(s.dir, "data"))
 }
 
+// garageConfig has only the settings that Garage requires.
 const garageConfig = `metadata_dir = "%[1]s/meta"
 data_dir = "%[1]s/data"
 replication_factor = 1
@@ -81,7 +84,7 @@ func (s *ObjectStore) startGarage(installed string, ports []int) error {
 	if err := os.WriteFile(config, fmt.Appendf(nil, garageConfig, s.dir, loopbackAddress(ports[1]), randomHex(32), s.Region, address), 0o600); err != nil {
 		return err
 	}
-	if err := s.start([]string{"RUST_LOG=warn"}, program, "-c", config, "server"); err != nil {
+	if err := s.start(nil, program, "-c", config, "server"); err != nil {
 		return err
 	}
 	var id []byte

@@ -26,11 +26,14 @@ import (
 
 const keyPrefix = objectstore.SettingPrefix
 
-// bucket is a Store on S3's API. The SDK finds credentials, signs and decodes. Retries, deadlines and checks are ours.
+// bucket is a Store on S3's API. The SDK finds credentials, signs, decodes, and decides on retries. Deadlines and checks
+// are ours.
 type bucket struct {
 	name         string
 	prefix       string // empty, or ends in a slash
 	client       *s3.Client
+	credentials  *credentials
+	retryer      aws.Retryer
 	transport    *http.Transport
 	stallTimeout time.Duration
 	isPatient    bool
@@ -67,7 +70,7 @@ func Open(o objectstore.Options, name, prefix string) (objectstore.Store, error)
 	}
 	options := s3.Options{
 		Region:  cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
-		Retryer: aws.NopRetryer{},
+		Retryer: aws.NopRetryer{}, // see awaitRetry
 		// By default the SDK sends chunks with a checksum at their end. Some servers reject these, or store the framing.
 		RequestChecksumCalculation:   aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation:   aws.ResponseChecksumValidationWhenRequired,
@@ -86,7 +89,8 @@ func Open(o objectstore.Options, name, prefix string) (objectstore.Store, error)
 	if err != nil {
 		return nil, fmt.Errorf("%sca.file: %w", keyPrefix, err)
 	}
-	options.Credentials = &credentials{file: o.CredentialsFile, region: options.Region}
+	keys := &credentials{file: o.CredentialsFile, region: options.Region, logger: o.Logger}
+	options.Credentials = keys
 	if o.CredentialsFile != "" {
 		if _, err := options.Credentials.Retrieve(context.Background()); err != nil {
 			return nil, err
@@ -96,7 +100,8 @@ func Open(o objectstore.Options, name, prefix string) (objectstore.Store, error)
 	if err != nil {
 		return nil, err
 	}
-	return &bucket{name: name, prefix: prefix, client: s3.New(options), transport: transport, scheduler: o.Scheduler,
+	client := s3.New(options, func(o *s3.Options) { o.HTTPSignerV4 = proxySafeSigner{o.HTTPSignerV4} })
+	return &bucket{name: name, prefix: prefix, client: client, credentials: keys, retryer: newRetryer(o.IsPatient), transport: transport, scheduler: o.Scheduler,
 		stallTimeout: cmp.Or(o.StallTimeout, objectstore.DefaultStallTimeout), isPatient: o.IsPatient, headers: headers}, nil
 }
 
@@ -120,7 +125,7 @@ func (b *bucket) put(ctx context.Context, key string, body []byte) (out *s3.PutO
 	input.Bucket, input.Key = &b.name, new(b.prefix+key)
 	input.ContentLength = new(int64(len(body)))
 	input.ContentMD5 = new(base64.StdEncoding.EncodeToString(sum))
-	err = b.try(ctx, b.stallTimeout, func(ctx context.Context, r *request) (err error) {
+	err = b.retryWrite(ctx, func(ctx context.Context, r *request) (err error) {
 		input.Body = b.scheduler.Reader(body)
 		out, err = b.client.PutObject(ctx, &input, r.option) // the SDK cuts the transport off from body before it returns
 		if err == nil && out.ETag == nil {

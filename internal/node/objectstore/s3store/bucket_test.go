@@ -9,7 +9,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,7 +79,7 @@ func TestIncompleteListFails(t *testing.T) {
 func TestOnlyProgressExtendsTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for size, survives := range map[int]bool{progressSize: true, 1: false} {
-			err := new(bucket).try(t.Context(), 2*time.Second, func(ctx context.Context, r *request) error {
+			err := new(bucket).sendOnce(t.Context(), 2*time.Second, func(ctx context.Context, r *request) error {
 				body := &progressReader{ReadCloser: io.NopCloser(strings.NewReader(strings.Repeat("x", 10*size))), onProgress: r.onProgress}
 				for range 10 {
 					time.Sleep(time.Second)
@@ -141,13 +140,21 @@ func serveRoles(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Each source of credentials is added to those before it, and must win.
-func TestSourcesOfCredentials(t *testing.T) {
+// withoutMachineCredentials hides the settings, the files and the metadata service of this machine from the SDK.
+func withoutMachineCredentials(t *testing.T) {
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
 			t.Setenv(name, "")
 		}
 	}
+	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+}
+
+// Each source of credentials is added to those before it, and must win.
+func TestSourcesOfCredentials(t *testing.T) {
+	withoutMachineCredentials(t)
 	withFile, requests := recordPuts(t)
 	o, roles := objectstore.Options{URL: withFile.URL, Endpoint: withFile.Endpoint}, serve(t, serveRoles).Endpoint
 	wantKey := func(s objectstore.Store, id string) {
@@ -157,10 +164,7 @@ func TestSourcesOfCredentials(t *testing.T) {
 			t.Errorf("%q, want the key %s", got, id)
 		}
 	}
-	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
-	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", roles)
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	wantFailure(t, open(t, o).Put(t.Context(), "k", nil), "no credentials")
 
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "false")
@@ -195,21 +199,5 @@ func TestPutAsksForEncryptionAndStorageClass(t *testing.T) {
 		if got := r.Header.Get(name); got != want {
 			t.Errorf("%s: %q", name, got)
 		}
-	}
-}
-
-func TestPatientStoreWaitsForABusyServer(t *testing.T) {
-	var requests atomic.Int32
-	o := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		if requests.Add(1) <= 3 || string(body) != "body" {
-			http.Error(w, "", http.StatusServiceUnavailable)
-		}
-		w.Header().Set("ETag", `"1"`)
-	})
-	wantFailure(t, open(t, o).Put(t.Context(), "key", []byte("body")), "503")
-	o.IsPatient = true
-	if err := open(t, o).Put(t.Context(), "key", []byte("body")); err != nil || requests.Load() != 4 {
-		t.Errorf("after %d requests: %v", requests.Load(), err)
 	}
 }

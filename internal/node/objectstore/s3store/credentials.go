@@ -5,6 +5,7 @@ import (
 	"crypto/fips140"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
 
 	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
@@ -23,10 +25,15 @@ import (
 type credentials struct {
 	file   string // if set, the only source
 	region string
+	logger *slog.Logger // may be nil
 
-	mu    sync.Mutex
-	chain aws.CredentialsProvider // made for the first request, because making it can ask a name server
+	mu       sync.Mutex
+	chain    aws.CredentialsProvider // made for the first request, because making it can ask a name server
+	forgotAt time.Time
 }
+
+// forgetPause is the least time between two fetches of keys that a store keeps rejecting.
+const forgetPause = time.Second
 
 // credentialsError does not unwrap, so that the response of a service for credentials is not taken for the store's.
 type credentialsError struct{ error }
@@ -69,6 +76,12 @@ func (c *credentials) fromChain(ctx context.Context) (aws.Credentials, error) {
 	if err != nil {
 		return aws.Credentials{}, err
 	}
+	if c.logger != nil {
+		// If a renewal fails, the SDK goes on with the old keys until they expire, and reports the cause only to this logger.
+		ctx = middleware.SetLogger(ctx, logging.LoggerFunc(func(_ logging.Classification, format string, args ...any) {
+			c.logger.Warn("problem with the credentials of the object store", "err", fmt.Sprintf(format, args...))
+		}))
+	}
 	keys, err := chain.Retrieve(ctx)
 	if errors.As(err, new(*processcreds.ProviderError)) { // its text can have the output of the command
 		err = errors.New("the credential_process of the profile has failed")
@@ -76,6 +89,16 @@ func (c *credentials) fromChain(ctx context.Context) (aws.Credentials, error) {
 		err = errors.New("the keys are empty")
 	}
 	return keys, err
+}
+
+// forget makes the next request fetch its keys again, because the store has rejected them. It drops the whole chain: the SDK's
+// InvalidateCredentials would keep the keys of a credential_process and of ~/.aws/credentials, which other programs renew.
+func (c *credentials) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.forgotAt) >= forgetPause {
+		c.chain, c.forgotAt = nil, time.Now()
+	}
 }
 
 func (c *credentials) loadChain(ctx context.Context) (aws.CredentialsProvider, error) {

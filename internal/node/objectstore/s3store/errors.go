@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
@@ -36,11 +39,20 @@ func httpStatus(err error) int {
 // isBusy reports whether the server has asked for fewer requests.
 func isBusy(err error) bool {
 	status := httpStatus(err)
-	return status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
+	_, isThrottled := retry.DefaultThrottleErrorCodes[errorCode(err)]
+	return isThrottled || status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
+}
+
+// rejectsKeys reports whether the server has said that the keys have expired, or that it does not know them.
+func rejectsKeys(err error) bool {
+	return slices.Contains([]string{"ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired", "InvalidToken", "InvalidAccessKeyId"}, errorCode(err))
 }
 
 // isPermanent reports whether a quick second try would fail in the same way.
 func isPermanent(err error) bool {
+	if rejectsKeys(err) { // the next try has new ones
+		return false
+	}
 	switch status := httpStatus(err); status {
 	case http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:
 		return false
@@ -77,8 +89,15 @@ func advice(err error) string {
 		return "correct the clock of this machine"
 	case code == "AuthorizationHeaderMalformed", status/100 == 3:
 		return "set " + keyPrefix + "region to the region of the bucket, and check " + keyPrefix + "endpoint"
+	case code == "InvalidObjectState":
+		return "the object is archived: restore it in the bucket, and remove the lifecycle rule or the archive tier that has moved it"
+	case strings.HasPrefix(code, "KMS."):
+		return "check the KMS key of the bucket or of " + keyPrefix + "sse.kms.key.id"
+	case rejectsKeys(err):
+		return "check the credentials, which have expired or are unknown to the server"
 	case status == http.StatusForbidden, status == http.StatusUnauthorized:
-		return "check the credentials, which need s3:PutObject, s3:GetObject, s3:DeleteObject and s3:ListBucket"
+		return "check the credentials, which need s3:PutObject, s3:GetObject, s3:DeleteObject and s3:ListBucket, " +
+			"and with aws:kms also kms:GenerateDataKey and kms:Decrypt"
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return "check the server's certificate, and name its authority in " + keyPrefix + "ca.file"
 	case status == http.StatusNotFound, errors.Is(err, errNotS3):

@@ -24,11 +24,11 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 	o.Endpoint = proxy.Endpoint
 	ctx, s, body, got := t.Context(), open(t, o), randomBytes(1000), make([]byte, 100)
 
-	// A write is tried once, whatever has become of it.
+	// A write is tried three times, whatever has become of it.
 	for key, f := range map[string]faultystore.Fault{"failed": faultystore.Fail, "half": faultystore.KeepHalf, "whole": faultystore.LoseResponse} {
 		only(f)
 		wantFailure(t, s.Put(ctx, key, body), key)
-		if tries := proxy.Injected()[f]; tries != 1 {
+		if tries := proxy.Injected()[f]; tries != 3 {
 			t.Errorf("%s: %d tries", f, tries)
 		}
 	}
@@ -56,6 +56,9 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 	shortCtx := open(t, o)
 	only(faultystore.Hang)
 	wantFailure(t, shortCtx.Put(ctx, "hangs", body), "no progress")
+	if tries := proxy.Injected()[faultystore.Hang]; tries > 1 {
+		t.Errorf("a write that may still be under way was tried %d times", tries)
+	}
 	only(faultystore.HangInBody)
 	wantFailure(t, shortCtx.Read(ctx, "whole", 0, got), "no progress")
 	wantFailure(t, listError(objectstore.List(ctx, shortCtx, "")), "no progress")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,6 +25,11 @@ type Policies struct {
 	// RulesErr says why the lifecycle rules could not be read. Expiration then has only what the server says of a new
 	// object, and some servers say nothing.
 	RulesErr error
+	// ArchiveTier names a configuration of Intelligent-Tiering that would archive objects of that class, or is "". It is looked for
+	// only if our objects get that class, from the setting or from a rule.
+	ArchiveTier string
+	// TiersErr says why these configurations could not be read.
+	TiersErr error
 	// HasObjectLock says that the bucket keeps deleted objects for a time. It is false if the credentials may not ask.
 	HasObjectLock bool
 	// IgnoresEncryption says that the server has stored an object without confirming [objectstore.Options.Encryption].
@@ -40,8 +46,15 @@ func ReadPolicies(ctx context.Context, s objectstore.Store, folders ...string) (
 	var rules []types.LifecycleRule
 	rules, p.RulesErr = b.lifecycleRules(ctx)
 	for _, folder := range folders {
+		isTiered := strings.EqualFold(string(b.headers.StorageClass), intelligentTiering)
 		for _, rule := range rules {
-			p.addRule(rule, b.prefix+folder)
+			if rule.Status == types.ExpirationStatusEnabled && canSelect(rule, b.prefix+folder) {
+				p.addRule(rule)
+				isTiered = isTiered || slices.ContainsFunc(rule.Transitions, func(t types.Transition) bool { return t.StorageClass == intelligentTiering })
+			}
+		}
+		if isTiered && p.ArchiveTier == "" && p.TiersErr == nil {
+			p.ArchiveTier, p.TiersErr = b.findArchiveTier(ctx, b.prefix+folder)
 		}
 		if err := p.addFromWriteResponse(ctx, b, folder); err != nil {
 			return p, err
@@ -77,11 +90,42 @@ func (b *bucket) lifecycleRules(ctx context.Context) (rules []types.LifecycleRul
 	}
 }
 
-// addRule notes what a rule does with the current objects in a folder.
-func (p *Policies) addRule(rule types.LifecycleRule, folder string) {
-	if rule.Status != types.ExpirationStatusEnabled || !canSelect(rule, folder) {
-		return
+const intelligentTiering = "INTELLIGENT_TIERING"
+
+// findArchiveTier returns the id of a configuration that archives the objects of the class intelligentTiering in a folder, or "".
+// Without such a configuration, the objects of that class can always be read.
+func (b *bucket) findArchiveTier(ctx context.Context, folder string) (string, error) {
+	const maxPages = 100 // a bucket has up to 1,000 configurations
+	input := &s3.ListBucketIntelligentTieringConfigurationsInput{Bucket: &b.name}
+	for range maxPages {
+		var page *s3.ListBucketIntelligentTieringConfigurationsOutput
+		err := b.retry(ctx, func(ctx context.Context, r *request) (err error) {
+			page, err = b.client.ListBucketIntelligentTieringConfigurations(ctx, input, r.option)
+			return err
+		})
+		if code := errorCode(err); code != "" {
+			return "", fmt.Errorf("HTTP %d %.100q", httpStatus(err), code)
+		} else if err != nil {
+			return "", err
+		}
+		for _, c := range page.IntelligentTieringConfigurationList {
+			filter := cmp.Or(c.Filter, &types.IntelligentTieringFilter{})
+			all := cmp.Or(filter.And, &types.IntelligentTieringAndOperator{})
+			needsTag := filter.Tag != nil || len(all.Tags) > 0
+			if c.Status == types.IntelligentTieringStatusEnabled && !needsTag && overlaps(aws.ToString(cmp.Or(all.Prefix, filter.Prefix)), folder) {
+				return fmt.Sprintf("%.200s", cmp.Or(aws.ToString(c.Id), "without a name")), nil
+			}
+		}
+		if !aws.ToBool(page.IsTruncated) {
+			return "", nil
+		}
+		input.ContinuationToken = page.NextContinuationToken
 	}
+	return "", errors.New("their list does not end")
+}
+
+// addRule notes what a rule does with the current objects that it selects.
+func (p *Policies) addRule(rule types.LifecycleRule) {
 	id := aws.ToString(rule.ID)
 	name := fmt.Sprintf("%.200s", cmp.Or(id, "without a name"))
 	expiration := cmp.Or(rule.Expiration, &types.LifecycleExpiration{})
@@ -104,8 +148,11 @@ func canSelect(rule types.LifecycleRule, folder string) bool {
 	}
 	// Servers return a rule in the form in which it was written.
 	prefix := aws.ToString(cmp.Or(all.Prefix, filter.Prefix, rule.Prefix)) //nolint:staticcheck // deprecated, but old rules have it
-	return strings.HasPrefix(folder, prefix) || strings.HasPrefix(prefix, folder)
+	return overlaps(prefix, folder)
 }
+
+// overlaps reports whether a key can have both prefixes.
+func overlaps(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
 
 // addFromWriteResponse notes what the server says about a new object in a folder.
 func (p *Policies) addFromWriteResponse(ctx context.Context, b *bucket, folder string) error {

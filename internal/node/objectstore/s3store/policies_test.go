@@ -81,3 +81,33 @@ func TestEncryptionThatTheServerDoesNotConfirmIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestArchiveTiersOfIntelligentTieringAreReported(t *testing.T) {
+	const rule = "<Rule><Status>Enabled</Status><Transition><Days>1</Days><StorageClass>INTELLIGENT_TIERING</StorageClass></Transition></Rule>"
+	const on, denied = "<Status>Enabled</Status>", "denied"
+	for _, tt := range []struct{ class, rule, tier, want string }{
+		{"", rule, on, "cold"},
+		{"INTELLIGENT_TIERING", "", on + "<Filter><Prefix>p/</Prefix></Filter>", "cold"},
+		{"", "", on, ""},
+		{"", rule, "<Status>Disabled</Status>", ""},
+		{"", rule, on + "<Filter><Prefix>q/</Prefix></Filter>", ""},
+		{"", rule, on + "<Filter><Tag><Key>k</Key><Value>v</Value></Tag></Filter>", ""},
+		{"", rule, denied, ""},
+	} {
+		o := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("ETag", `"1"`)
+			switch {
+			case !r.URL.Query().Has("intelligent-tiering"):
+				fmt.Fprintf(w, "<LifecycleConfiguration>%s</LifecycleConfiguration>", tt.rule)
+			case tt.tier == denied:
+				respondWithError(w, http.StatusForbidden, "AccessDenied")
+			default:
+				fmt.Fprintf(w, "<Output><IntelligentTieringConfiguration><Id>cold</Id>%s</IntelligentTieringConfiguration></Output>", tt.tier)
+			}
+		})
+		o.StorageClass = tt.class
+		if p, err := ReadPolicies(t.Context(), open(t, o), "v1/data/"); err != nil || p.ArchiveTier != tt.want || (p.TiersErr != nil) != (tt.tier == denied) {
+			t.Errorf("%+v: %+v, %v", tt, p, err)
+		}
+	}
+}

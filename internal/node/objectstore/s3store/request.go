@@ -6,15 +6,16 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
-	"math/rand/v2"
+	"maps"
 	"net"
 	"net/http"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
@@ -22,8 +23,6 @@ import (
 const (
 	progressSize    = 32 << 10 // this much of a body counts as progress, so a trickle does not keep a request alive
 	maxDocumentSize = 4 << 20  // bounds a page of a list and an error, before the SDK decodes them
-	retryPause      = 50 * time.Millisecond
-	patientTries    = 11
 )
 
 // newTransport returns a transport for HTTP/1.1, where a request that hangs delays no other.
@@ -51,39 +50,8 @@ func newTransport(caFile string, hostRule tlsconf.HostRule) (*http.Transport, er
 	}), nil
 }
 
-// retry tries up to three times. The first tries have a shorter timeout, because one connection hangs more often than a store.
-func (b *bucket) retry(ctx context.Context, send func(context.Context, *request) error) error {
-	backoff := pace.Backoff{First: retryPause, Max: time.Second}
-	for try := 1; ; try++ {
-		left := 3 - try
-		err := b.try(ctx, b.stallTimeout>>left, send)
-		if err == nil || left == 0 || isPermanent(err) {
-			return err
-		}
-		pause := backoff.After(try)
-		if err := pace.Sleep(ctx, pause+rand.N(pause)); err != nil {
-			return err
-		}
-	}
-}
-
-// try calls send once. With Options.IsPatient, it does not count the calls that a busy server rejects.
-func (b *bucket) try(ctx context.Context, stallTimeout time.Duration, send func(context.Context, *request) error) error {
-	backoff := pace.Backoff{First: retryPause, Max: 5 * time.Second}
-	for count := 1; ; count++ {
-		err := b.sendOnce(ctx, stallTimeout, send)
-		if !b.isPatient || !isBusy(err) || count == patientTries {
-			return err
-		}
-		pause := backoff.After(count)
-		if err := pace.Sleep(ctx, pause+rand.N(pause)); err != nil {
-			return err
-		}
-	}
-}
-
 // sendOnce calls send with a context that ends when the request makes no progress.
-func (b *bucket) sendOnce(parent context.Context, stallTimeout time.Duration, send func(context.Context, *request) error) error {
+func (b *bucket) sendOnce(parent context.Context, stallTimeout time.Duration, send sendFunc) error {
 	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
 	timer := time.AfterFunc(stallTimeout, cancel)
@@ -95,6 +63,28 @@ func (b *bucket) sendOnce(parent context.Context, stallTimeout time.Duration, se
 		return parent.Err()
 	}
 	return fmt.Errorf("%w for %v", objectstore.ErrStalled, stallTimeout)
+}
+
+// unsignedHeaders are those that the SDK would sign, and that a proxy may change or drop. For example, the front end of Google
+// Cloud Storage adds to Accept-Encoding before the signature is checked. None of them affects what a request does to an object.
+var unsignedHeaders = []string{"Accept-Encoding", "Amz-Sdk-Invocation-Id", "Amz-Sdk-Request"}
+
+// proxySafeSigner leaves unsignedHeaders out of the signature. They are still sent.
+type proxySafeSigner struct{ s3.HTTPSignerV4 }
+
+// SignHTTP implements s3.HTTPSignerV4.
+func (s proxySafeSigner) SignHTTP(ctx context.Context, keys aws.Credentials, r *http.Request, payloadHash, service, region string,
+	now time.Time, options ...func(*v4.SignerOptions)) error {
+	hidden := http.Header{}
+	for _, name := range unsignedHeaders {
+		if values, ok := r.Header[name]; ok {
+			hidden[name] = values
+			delete(r.Header, name)
+		}
+	}
+	err := s.HTTPSignerV4.SignHTTP(ctx, keys, r, payloadHash, service, region, now, options...)
+	maps.Copy(r.Header, hidden)
+	return err
 }
 
 // request is the SDK's HTTP client for one try. It follows no redirect.

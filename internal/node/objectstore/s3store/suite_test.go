@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
 
@@ -44,8 +46,15 @@ func open(t *testing.T, o objectstore.Options) objectstore.Store {
 	t.Helper()
 	s, err := objectstore.Open(o, Open)
 	must(t, err)
+	if b, ok := s.(*bucket); ok {
+		b.retryer = withoutPauses{b.retryer}
+	}
 	return s
 }
+
+type withoutPauses struct{ aws.Retryer }
+
+func (withoutPauses) RetryDelay(int, error) (time.Duration, error) { return 0, nil }
 
 func randomBytes(size int) []byte {
 	b := make([]byte, size)
