@@ -138,12 +138,12 @@ func goodClaims(change map[string]any) map[string]any {
 // fixedKeys is a Keys that never changes.
 type fixedKeys struct {
 	set    *KeySet
-	missed []string
+	missed int
 }
 
-func (f *fixedKeys) KeySet() *KeySet             { return f.set }
-func (f *fixedKeys) Problem() error              { return nil }
-func (f *fixedKeys) RequestRefresh(keyID string) { f.missed = append(f.missed, keyID) }
+func (f *fixedKeys) KeySet() *KeySet { return f.set }
+func (f *fixedKeys) Problem() error  { return nil }
+func (f *fixedKeys) RequestRefresh() { f.missed++ }
 
 func testValidator(t testing.TB, change func(*Options)) (*Validator, *fixedKeys) {
 	t.Helper()
@@ -311,7 +311,7 @@ func TestValidatorNeedsKeysIssuerAndAudience(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := v.ValidateBearer(testSigners()["RSA"].token("RS256", nil, goodClaims(nil))); err == nil || len(keys.missed) != 1 {
+	if _, err := v.ValidateBearer(testSigners()["RSA"].token("RS256", nil, goodClaims(nil))); err == nil || keys.missed != 1 {
 		t.Errorf("without keys: %v, asked for %v", err, keys.missed)
 	}
 }
@@ -501,15 +501,25 @@ func TestUnknownKeyIDsRefreshSeldom(t *testing.T) {
 		}
 		// A client sends tokens with made-up key ids.
 		before := tr.count()
-		for i := range 10_000 {
-			s.RequestRefresh(fmt.Sprint(i))
-			s.RequestRefresh("same")
-			s.RequestRefresh(strings.Repeat("x", 2000))
+		for range 10_000 {
+			s.RequestRefresh()
 			time.Sleep(12 * time.Millisecond) // two minutes in all
 		}
 		synctest.Wait()
 		if n := tr.count() - before; n < 1 || n > 12 {
 			t.Fatalf("%d refreshes", n)
+		}
+		// The first token with the issuer's next key comes during the pause that a made-up id has caused.
+		time.Sleep(time.Minute)
+		v.ValidateBearer(signer{"made-up", ed.key}.token("EdDSA", nil, claims))
+		synctest.Wait()
+		next := signer{"next", ed.key}
+		tr.set(jwks(next), nil)
+		v.ValidateBearer(next.token("EdDSA", nil, claims))
+		time.Sleep(missingPause)
+		synctest.Wait()
+		if _, err := v.ValidateBearer(next.token("EdDSA", nil, claims)); err != nil {
+			t.Errorf("after the pause: %v", err)
 		}
 		cancel()
 		<-done

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,14 +17,9 @@ import (
 )
 
 const (
-	// missingAgain is the minimum time between two refreshes that are triggered by the same unknown key id.
-	missingAgain = time.Minute
 	// missingPause is the least time between two refreshes for unknown key ids. Without it a
 	// client that makes up key ids could flood the issuer.
 	missingPause = 10 * time.Second
-	// The source remembers up to missingIDs unknown key ids, each of at most missingIDBytes.
-	missingIDs     = 16
-	missingIDBytes = 1000
 
 	fetchTimeout = 15 * time.Second
 )
@@ -63,15 +57,6 @@ type KeySource struct {
 	failure atomic.Pointer[error] // of the last fetch; nil if that has succeeded
 
 	missing chan struct{} // capacity 1; signals that a token had an unknown key id
-
-	mu     sync.Mutex
-	asked  []requestedKeyID // unknown ids that caused a refresh, oldest first
-	paused time.Time        // unknown ids cause no refresh until this time
-}
-
-type requestedKeyID struct {
-	id string
-	at time.Time
 }
 
 // NewKeySource makes a source that holds no keys yet.
@@ -219,59 +204,44 @@ func (s *KeySource) read(ctx context.Context) ([]byte, error) {
 // unknown key, and with growing pauses after a failure.
 func (s *KeySource) Run(ctx context.Context) {
 	backoff := pace.Backoff{First: s.o.RetryBackoff, Max: s.o.RetryBackoffMax}
-	wait, failures := s.o.Refresh, 0
-	if set := s.keys.Load(); set == nil || len(set.keys) == 0 {
-		wait = 0
+	var due, pausedUntil time.Time
+	if set := s.keys.Load(); set != nil && len(set.keys) > 0 {
+		due = time.Now().Add(s.o.Refresh)
 	}
-	for {
-		timer := time.NewTimer(wait)
+	for failures, isRequested := 0, false; ; {
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
-		case <-timer.C:
 		case <-s.missing:
-			timer.Stop()
-		}
-		if err := s.Load(ctx); err != nil {
-			if ctx.Err() != nil {
-				return
+			// A request during the pause is served when the pause ends. If it were dropped, a token with a made-up key id
+			// would keep a new key of the issuer unknown until a further login had failed.
+			isRequested = true
+			if pausedUntil.Before(due) {
+				due = pausedUntil
 			}
+			continue
+		case <-time.After(time.Until(due)):
+		}
+		if isRequested {
+			isRequested, pausedUntil = false, time.Now().Add(s.o.missingPause)
+		}
+		wait := s.o.Refresh
+		switch err := s.Load(ctx); {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
 			failures++
 			wait = backoff.After(failures)
 			s.o.Logger.Warn("the issuer's keys could not be refreshed", "err", err, "retryMs", wait.Milliseconds(), "fetched", s.FetchedAt())
-			continue
+		default:
+			failures = 0
 		}
-		wait, failures = s.o.Refresh, 0
+		due = time.Now().Add(wait)
 	}
 }
 
-// RequestRefresh requests a refresh because a token names an unknown key. It does nothing if the same id
-// requested one within missingAgain, or any id did within missingPause.
-func (s *KeySource) RequestRefresh(keyID string) {
-	if len(keyID) > missingIDBytes {
-		return
-	}
-	now := s.o.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if now.Before(s.paused) {
-		return
-	}
-	for i, a := range s.asked {
-		if a.id == keyID {
-			if now.Sub(a.at) < missingAgain {
-				return
-			}
-			s.asked = append(s.asked[:i], s.asked[i+1:]...)
-			break
-		}
-	}
-	if len(s.asked) == missingIDs {
-		s.asked = append(s.asked[:0], s.asked[1:]...)
-	}
-	s.asked = append(s.asked, requestedKeyID{keyID, now})
-	s.paused = now.Add(s.o.missingPause)
+// RequestRefresh requests a refresh because a token names an unknown key. The refresh follows within missingPause.
+func (s *KeySource) RequestRefresh() {
 	select {
 	case s.missing <- struct{}{}:
 	default:

@@ -20,7 +20,7 @@ type Keys interface {
 	// KeySet returns the keys, nil if there are none yet.
 	KeySet() *KeySet
 	// RequestRefresh is called when a token refers to a key that is not in the key set.
-	RequestRefresh(keyID string)
+	RequestRefresh()
 	// Problem returns why the key set may lack keys that the issuer has.
 	Problem() error
 }
@@ -112,14 +112,14 @@ func (v *Validator) VerifySignature(_ context.Context, text string) (payload []b
 	}
 	set := v.o.Keys.KeySet()
 	if set == nil {
-		v.o.Keys.RequestRefresh(t.keyID)
+		v.o.Keys.RequestRefresh()
 		return nil, outageFailure(cmp.Or(v.o.Keys.Problem(), errNoKeys)) // a fetch may have ended just now
 	}
 	if (t.keyID != "" || set.needsKeyID) && !set.hasKey(t.keyID) {
 		// While the keys cannot be fetched, a key that the issuer has added looks like one that the client has made up. The
 		// client must try again then, because its token may be valid.
 		problem := v.o.Keys.Problem()
-		v.o.Keys.RequestRefresh(t.keyID)
+		v.o.Keys.RequestRefresh()
 		if problem != nil {
 			return nil, outageFailure(problem)
 		}

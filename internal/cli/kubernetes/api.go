@@ -35,7 +35,7 @@ var (
 type API struct {
 	url       string
 	namespace string
-	token     string
+	tokenFile string
 	client    *http.Client
 }
 
@@ -62,7 +62,7 @@ func WithAccount(accountDir, address string) (*API, error) {
 	return &API{
 		url:       "https://" + address,
 		namespace: files["namespace"],
-		token:     files["token"],
+		tokenFile: filepath.Join(accountDir, "token"),
 		client:    &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}},
 	}, nil
 }
@@ -99,7 +99,12 @@ func (a *API) request(ctx context.Context, method, path string, body []byte) ([]
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Authorization", "Bearer "+a.token)
+	// The kubelet replaces the token before it expires, and a command can wait for hours between two requests.
+	token, err := os.ReadFile(a.tokenFile)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := a.client.Do(req)
 	if err != nil {

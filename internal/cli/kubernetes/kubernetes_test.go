@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"io"
 	"net/http"
@@ -20,7 +21,27 @@ import (
 func fakeAPI(t *testing.T, handler http.HandlerFunc) *API {
 	server := httptest.NewTLSServer(handler)
 	t.Cleanup(server.Close)
-	return &API{url: server.URL, namespace: "shop", token: "token", client: server.Client()}
+	dir := t.TempDir()
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	for name, content := range map[string]string{"token": "token", "namespace": "shop", "ca.crt": string(authority)} {
+		os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600)
+	}
+	api, err := WithAccount(dir, server.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return api
+}
+
+func TestRequestHasTheCurrentToken(t *testing.T) {
+	api := fakeAPI(t, func(w http.ResponseWriter, r *http.Request) { json.NewEncoder(w).Encode(r.Header.Get("Authorization")) })
+	for _, token := range []string{"first", "renewed"} {
+		os.WriteFile(api.tokenFile, []byte(token+"\n"), 0o600)
+		var got string
+		if err := api.get(t.Context(), "/", &got); err != nil || got != "Bearer "+token {
+			t.Errorf("%q, %v", got, err)
+		}
+	}
 }
 
 func TestSecretsAreCreatedOnce(t *testing.T) {
