@@ -20,7 +20,7 @@ import (
 // start389 runs the server on its defaults, without systemd. Its setup writes to the system's folders, so it gets copies of them.
 const start389 = `
 printf '%s\n' [general] 'full_machine_name = localhost' 'selinux = False' 'systemd = False' 'strict_host_checking = False' \
-	[slapd] 'root_password = root-secret-1' 'user = root' 'group = root' \
+	'start = False' [slapd] 'root_password = root-secret-1' 'user = root' 'group = root' \
 	[backend-userroot] 'suffix = dc=example,dc=com' 'create_suffix_entry = True' > ds.inf
 cp -a /etc/dirsrv etc
 mount --bind etc /etc/dirsrv
@@ -30,6 +30,8 @@ for d in /var/lib/dirsrv /var/log/dirsrv /run /dev/shm /etc/tmpfiles.d; do [ ! -
 mkdir -p /run/lock /run/dirsrv
 dscreate from-file ds.inf > setup.log 2>&1 || { cat setup.log; exit 1; }
 printf kafka-secret > password
+ns-slapd -D /etc/dirsrv/slapd-localhost -d 0 > server.log 2>&1 &
+until ldapwhoami -x -H ldap://127.0.0.1 > /dev/null 2>&1; do kill -0 $! || { cat server.log; exit 1; }; sleep 0.5; done
 `
 
 func TestLockWithoutAnEndAt389DirectoryServer(t *testing.T) {
