@@ -39,6 +39,7 @@ type LintOptions struct {
 func (s *Snapshot) Lint(o LintOptions) []Finding {
 	var found []Finding
 	all := s.Matching(&Everything)
+	index := newShadowIndex(all)
 	groupReaders := map[string]bool{}
 	for _, b := range all {
 		if b.ResourceType == GroupResource && b.Permission == Allow && (b.Operation == Read || b.Operation == All) {
@@ -50,10 +51,11 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 			found = append(found, Finding{Kind: kind, Binding: b, Other: other, Text: text})
 		}
 		s.lintSingleACL(b, o, add)
-		if other := s.findShadowing(b); other != nil {
+		candidates := index.candidates(b)
+		if other := findShadowing(b, candidates); other != nil {
 			add(Shadowed, other, "another ACL already decides every request that this one matches")
 		}
-		if b.Permission == Deny && (b.Operation == Read || b.Operation == Write) && !s.deniesDescribe(b) {
+		if b.Permission == Deny && (b.Operation == Read || b.Operation == Write) && !deniesDescribe(b, candidates) {
 			add(HalfDeny, nil, "denies "+b.Operation.Name()+" but not Describe: names and offsets stay visible if Describe is otherwise allowed")
 		}
 		if b.ResourceType == TopicResource && b.Permission == Allow && b.Operation == Read && !groupReaders[b.Principal] && !groupReaders[WildcardPrincipal] {
@@ -125,8 +127,7 @@ func (b *Binding) privilegeEscalation(o LintOptions) string {
 
 // findShadowing returns another ACL that makes b useless, or nil. Such an ACL matches every request that b matches. It either has the
 // same permission as b, or is a DENY, which overrides an ALLOW.
-func (s *Snapshot) findShadowing(b *Binding) *Binding {
-	candidates := s.Covering(Resource{b.ResourceType, b.ResourceName})
+func findShadowing(b *Binding, candidates []*Binding) *Binding {
 	for _, c := range candidates {
 		if *c == *b || !c.includes(b) {
 			continue
@@ -164,10 +165,10 @@ func (b *Binding) includes(other *Binding) bool {
 	return b.ResourceName == Wildcard || (other.PatternType == Literal && other.ResourceName == b.ResourceName)
 }
 
-func (s *Snapshot) deniesDescribe(b *Binding) bool {
+func deniesDescribe(b *Binding, candidates []*Binding) bool {
 	describe := *b
 	describe.Operation = Describe
-	for _, c := range s.Covering(Resource{b.ResourceType, b.ResourceName}) {
+	for _, c := range candidates {
 		if c.Permission == Deny && c.includes(&describe) {
 			return true
 		}

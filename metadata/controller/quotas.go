@@ -5,6 +5,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -45,18 +46,18 @@ func (c *Controller) AlterClientQuotas(m *metadata.Image, alterations []metadata
 	budget := c.newBudget(m, nil)
 	count, at := map[string]int{}, map[string]int{}
 	for _, a := range alterations {
-		count[entityText(a.Entity)]++
+		count[entityKey(a.Entity)]++
 	}
 	// An entity that is named more than once is not changed, and gets one result.
 	for _, a := range alterations {
-		text := entityText(a.Entity)
-		if _, again := at[text]; again {
+		key := entityKey(a.Entity)
+		if _, again := at[key]; again {
 			continue
 		}
-		at[text] = len(results)
+		at[key] = len(results)
 		result := metadata.QuotaResult{Entity: a.Entity}
-		if count[text] > 1 {
-			result.Err = protocol.Errorf(protocol.ErrInvalidRequest, "Ignoring duplicate entity %s", text)
+		if count[key] > 1 {
+			result.Err = protocol.Errorf(protocol.ErrInvalidRequest, "Ignoring duplicate entity %s", entityText(a.Entity))
 		} else if entity, err := ParseQuotaEntity(a.Entity); err != nil {
 			result.Err = err
 		} else {
@@ -169,6 +170,20 @@ func checkQuota(kind quotaKind, key string, value float64) error {
 		return reject("%s cannot be a fractional value.")
 	}
 	return nil
+}
+
+// entityKey returns a text that only equal entities share. In entityText, the name "null" looks like the default entity, and a name with
+// a comma can look like two components.
+func entityKey(components []metadata.QuotaComponent) string {
+	var key []byte
+	for _, part := range components {
+		key = append(strconv.AppendQuote(key, part.Type), '=')
+		if part.Name != nil {
+			key = strconv.AppendQuote(key, *part.Name)
+		}
+		key = append(key, ',')
+	}
+	return string(key)
 }
 
 // entityText formats an entity as Apache Kafka's error messages do.

@@ -187,11 +187,12 @@ func (c *Controller) DeleteACLs(m *metadata.Image, filters []acl.Filter) ([]meta
 	var records []metadata.Record
 	results := make([]metadata.ACLDeletion, len(filters))
 	removed := map[protocol.UUID]bool{}
+	finder := aclFinder{image: m, isIndexed: len(filters) > maxUnindexedFilters}
 	for i, f := range filters {
 		if results[i].Err = f.Validate(); results[i].Err != nil {
 			continue
 		}
-		for a := range m.ACLs() {
+		for a := range finder.candidates(&f) {
 			if binding := a.Binding(); !f.Matches(&binding) {
 				continue
 			}

@@ -96,11 +96,11 @@ func (r *Report) checkACLs(c *cluster) {
 			r.add(Finding{Kind: "inert-deny", Text: "No effect: " + f.Warning(principal) + ".", Advice: "Correct the name; barnabas acl lint lists its ACLs."})
 		}
 	}
-	broad := map[acl.Binding]bool{}
+	var broad []acl.Binding
 	revealsSecrets := func(b *facts.Broker) bool { return !b.HidesTokenSecrets }
 	for _, f := range c.acls.Lint(acl.LintOptions{HidesTokenSecrets: c.allResponded && !slices.ContainsFunc(c.brokers, revealsSecrets)}) {
 		if f.Kind == acl.TooWide {
-			broad[*f.Binding] = true
+			broad = append(broad, *f.Binding)
 			r.add(c.aclFinding("broad-acl", f.Binding, f.Text, "First create narrower ACLs for the clients that depend on it."))
 		}
 	}
@@ -124,8 +124,9 @@ func (r *Report) checkACLs(c *cluster) {
 		r.addMissing("Unused ACLs: a broker started at %s, less than %s ago (--unused-days).", formatTime(since), ops.FormatCount(int(r.Limits.UnusedDays), "day"))
 		return
 	}
+	broadOnly := acl.NewSnapshot(slices.Values(broad))
 	for _, b := range c.acls.Matching(&acl.Everything) {
-		if unusedOn[*b] == len(c.brokers) && !c.isNeededWhileUnused(b, broad) {
+		if unusedOn[*b] == len(c.brokers) && !c.isNeededWhileUnused(b, broadOnly) {
 			r.add(c.aclFinding("unused-acl", b, "has decided no request since "+formatTime(since), "Keep it if it is new, or for a client that runs rarely."))
 		}
 	}
@@ -133,15 +134,15 @@ func (r *Report) checkACLs(c *cluster) {
 
 // isNeededWhileUnused reports whether an ACL may matter although it has decided no request. Denials are precautions. Controller
 // listeners and the rule for protected topics do not count their use. And a broad ACL hides the use of those that replace it.
-func (c *cluster) isNeededWhileUnused(b *acl.Binding, broad map[acl.Binding]bool) bool {
+func (c *cluster) isNeededWhileUnused(b *acl.Binding, broad *acl.Snapshot) bool {
 	protects := func(broker *facts.Broker) bool {
 		return b.ResourceType == acl.TopicResource && broker.Authorizer != nil && slices.Contains(broker.Authorizer.ProtectedTopics, b.ResourceName)
 	}
 	hides := func(other *acl.Binding) bool {
-		return broad[*other] && (other.Principal == b.Principal || isForMany(other.Principal) || isForMany(b.Principal))
+		return other.Principal == b.Principal || isForMany(other.Principal) || isForMany(b.Principal)
 	}
 	return b.Permission == acl.Deny || allowsClusterAction(b) || slices.ContainsFunc(c.brokers, protects) ||
-		slices.ContainsFunc(c.acls.Covering(acl.Resource{Type: b.ResourceType, Name: b.ResourceName}), hides)
+		slices.ContainsFunc(broad.Covering(acl.Resource{Type: b.ResourceType, Name: b.ResourceName}), hides)
 }
 
 func isForMany(principal string) bool {
