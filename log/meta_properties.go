@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -211,100 +211,12 @@ func appendProperty(dst []byte, key, value string) []byte {
 	return append(dst, '\n')
 }
 
-// parseJavaProperties reads a properties file: comments, = or : or blanks between key and
-// value, backslash escapes, lines continued by a backslash. A later value of a key wins.
+// parseJavaProperties reads properties in UTF-8, as Kafka writes this file. A later value of a key wins.
 func parseJavaProperties(b []byte) (map[string]string, error) {
-	props := make(map[string]string)
-	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(b))
-	for len(text) > 0 {
-		var line string
-		line, text = cutLogicalLine(text)
-		if line == "" || line[0] == '#' || line[0] == '!' {
-			continue
-		}
-		end := propertyKeyEnd(line)
-		key, err := unescapeProperty(line[:end])
-		if err != nil {
-			return nil, err
-		}
-		value := strings.TrimLeft(line[end:], " \t\f")
-		if value != "" && (value[0] == '=' || value[0] == ':') {
-			value = strings.TrimLeft(value[1:], " \t\f")
-		}
-		if props[key], err = unescapeProperty(value); err != nil {
-			return nil, err
-		}
+	entries, err := properties.ParseText(b)
+	values := make(map[string]string)
+	for _, e := range entries {
+		values[e.Name] = e.Value
 	}
-	return props, nil
-}
-
-// cutLogicalLine splits text after its first line, joining any continuation lines to that line.
-func cutLogicalLine(text string) (line, rest string) {
-	line, rest, _ = strings.Cut(text, "\n")
-	line = strings.TrimLeft(line, " \t\f")
-	if (line != "" && (line[0] == '#' || line[0] == '!')) || !isContinued(line) {
-		return line, rest
-	}
-	var whole strings.Builder
-	for isContinued(line) {
-		whole.WriteString(line[:len(line)-1])
-		line, rest, _ = strings.Cut(rest, "\n")
-		line = strings.TrimLeft(line, " \t\f")
-	}
-	whole.WriteString(line)
-	return whole.String(), rest
-}
-
-// isContinued reports whether an odd number of backslashes ends the line.
-func isContinued(line string) bool {
-	return (len(line)-len(strings.TrimRight(line, "\\")))%2 == 1
-}
-
-func propertyKeyEnd(line string) int {
-	for i := 0; i < len(line); i++ {
-		switch line[i] {
-		case '\\':
-			i++
-		case '=', ':', ' ', '\t', '\f':
-			return i
-		}
-	}
-	return len(line)
-}
-
-func unescapeProperty(s string) (string, error) {
-	if !strings.Contains(s, "\\") {
-		return s, nil
-	}
-	var out strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] != '\\' || i+1 == len(s) {
-			out.WriteByte(s[i])
-			continue
-		}
-		i++
-		switch s[i] {
-		case 't':
-			out.WriteByte('\t')
-		case 'n':
-			out.WriteByte('\n')
-		case 'r':
-			out.WriteByte('\r')
-		case 'f':
-			out.WriteByte('\f')
-		case 'u':
-			if len(s) < i+5 {
-				return "", fmt.Errorf("%.40q ends in the middle of an escape", s)
-			}
-			r, err := strconv.ParseUint(s[i+1:i+5], 16, 32)
-			if err != nil {
-				return "", fmt.Errorf("%.40q has an escape that is not hexadecimal", s)
-			}
-			out.WriteRune(rune(r))
-			i += 4
-		default:
-			out.WriteByte(s[i])
-		}
-	}
-	return out.String(), nil
+	return values, err
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 )
@@ -80,11 +81,11 @@ func (d *certDir) write(name string, data []byte, secret bool) error {
 // load reads the key and certificate of the certificate authority (CA).
 func (d *certDir) load() (*tlsconf.DevCA, error) {
 	d.dir = cmp.Or(d.dir, defaultCADir)
-	key, err := os.ReadFile(d.path(caKeyFile))
+	key, err := textfile.Read(d.path(caKeyFile), textfile.MaxBytes, textfile.AsIs)
 	if err != nil {
 		return nil, &session.Failure{What: "there is no certificate authority in " + d.dir, Cause: err, Advice: "`barnabas cert ca` makes one."}
 	}
-	chain, err := os.ReadFile(d.path(caFile))
+	chain, err := textfile.Read(d.path(caFile), textfile.MaxBytes, textfile.AsIs)
 	if err != nil {
 		return nil, &session.Failure{What: "cannot read the authority", Cause: err}
 	}
@@ -97,7 +98,7 @@ func (d *certDir) load() (*tlsconf.DevCA, error) {
 
 // password returns the password that all PKCS12 stores in the directory share.
 func (d *certDir) password() (string, error) {
-	data, err := os.ReadFile(d.path(passwordFile))
+	data, err := textfile.Read(d.path(passwordFile), textfile.MaxBytes, textfile.AsIs)
 	if err != nil {
 		return "", &session.Failure{What: "cannot read the password of the stores", Cause: err}
 	}

@@ -3,18 +3,18 @@ package cli
 import (
 	"crypto/x509"
 	"io"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 )
 
 // readCertificates reads a store of any format.
 func readCertificates(path, password string) ([]certificateRow, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path, textfile.MaxBytes, textfile.AsIs)
 	if err != nil {
 		return nil, err
 	}

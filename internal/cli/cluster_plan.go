@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -265,7 +266,7 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 // addNodes adds nodes to a cluster that was planned before. givenLogDirs is empty without --log-dirs, and isChosen is true
 // if the command line has --secure, with either value.
 func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string, isChosen bool) error {
-	common, err := os.ReadFile(filepath.Join(w.dir, commonFile))
+	common, err := textfile.Read(filepath.Join(w.dir, commonFile), textfile.MaxBytes, textfile.AsIs)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &session.Failure{What: w.shown + " already exists and does not contain a plan", Advice: "Use --out to name a new directory."}
 	} else if err != nil {

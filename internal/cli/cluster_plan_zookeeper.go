@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 )
@@ -40,13 +41,13 @@ func readEnsemble(connect, caPath, loginPath string) (z plannedEnsemble, err err
 	}
 	z = plannedEnsemble{connect: connect, files: map[string][]byte{}}
 	if caPath != "" {
-		if z.files[zooKeeperCAFile], err = os.ReadFile(caPath); err != nil {
+		if z.files[zooKeeperCAFile], err = textfile.Read(caPath, textfile.MaxBytes, textfile.AsIs); err != nil {
 			return z, err
 		}
 	}
 	if loginPath != "" {
 		z.files[zooKeeperUnitFile] = []byte("[Service]\nEnvironment=" + zooKeeperLoginVariable + "\n")
-		z.files[zooKeeperLoginFile], err = os.ReadFile(loginPath)
+		z.files[zooKeeperLoginFile], err = textfile.Read(loginPath, textfile.MaxBytes, textfile.AsIs)
 	}
 	return z, err
 }
@@ -94,7 +95,7 @@ func (w *planWriter) loadEnsemble() error {
 	w.ensemble = plannedEnsemble{connect: connect, files: map[string][]byte{}}
 	differs := given.connect != "" && given.connect != connect
 	for _, name := range []string{zooKeeperCAFile, zooKeeperLoginFile, zooKeeperUnitFile} {
-		data, err := os.ReadFile(filepath.Join(w.dir, name))
+		data, err := textfile.Read(filepath.Join(w.dir, name), textfile.MaxBytes, textfile.AsIs)
 		if err == nil {
 			w.ensemble.files[name] = data
 		} else if !errors.Is(err, fs.ErrNotExist) {

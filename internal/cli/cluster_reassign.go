@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -184,12 +184,7 @@ func checkMoves(s *ops.State, wanted []ops.Move) ([]ops.Move, error) {
 
 // readReassignment reads a plan as -o json and kafka-reassign-partitions.sh --generate write it.
 func readReassignment(name string, stdin io.Reader) ([]ops.Move, error) {
-	content, err := []byte(nil), error(nil)
-	if name == "-" {
-		content, err = io.ReadAll(stdin)
-	} else {
-		content, err = os.ReadFile(name)
-	}
+	content, err := textfile.ReadArgument(name, stdin, textfile.MaxListBytes)
 	var plan planning.Reassignment
 	if err == nil {
 		err = cmdline.DecodeJSON(content, &plan)

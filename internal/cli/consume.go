@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -120,7 +121,7 @@ func (c *consumeFlags) addSearchFlags(f *cmdline.FlagSet) {
 	})
 	f.Add("continue", 0, "RANGES|@FILE", "read the ranges that an earlier search has left", func(s string) (err error) {
 		if name, isFile := strings.CutPrefix(s, "@"); isFile {
-			text, err := os.ReadFile(name)
+			text, err := textfile.Read(name, textfile.MaxListBytes, textfile.AsIs)
 			if err != nil {
 				return err
 			}

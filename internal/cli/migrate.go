@@ -5,15 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/cli/migrate/kraft"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/spf13/cobra"
 )
@@ -150,16 +149,12 @@ func (a *admin) readMigration(ctx context.Context, supported []metadata.FeatureR
 
 func readSettingsFiles(paths []string) (files []kraft.SettingsFile, err error) {
 	for _, path := range paths {
-		data, err := os.ReadFile(path)
-		var properties []config.Property
-		if err == nil {
-			properties, err = config.ParseProperties(data)
-		}
+		entries, err := properties.Read(path)
 		if err != nil {
 			return nil, &session.Failure{What: "cannot read " + path, Cause: err}
 		}
 		file := kraft.SettingsFile{Path: path, Settings: map[string]string{}}
-		for _, p := range properties {
+		for _, p := range entries {
 			file.Settings[p.Name] = p.Value
 		}
 		files = append(files, file)

@@ -4,10 +4,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"golang.org/x/term"
@@ -41,7 +41,7 @@ func (p *passwordSource) read(e *env, user string) (password string, made bool, 
 	case p.generate:
 		return rand.Text(), true, nil
 	case p.file != "":
-		data, err := os.ReadFile(p.file)
+		data, err := textfile.Read(p.file, textfile.MaxBytes, textfile.AsIs)
 		if err != nil {
 			return "", false, &session.Failure{What: "cannot read the password", Cause: err}
 		}
@@ -49,7 +49,7 @@ func (p *passwordSource) read(e *env, user string) (password string, made bool, 
 	case p.variable != "":
 		password = e.Getenv(p.variable)
 	case p.stdin:
-		data, err := io.ReadAll(io.LimitReader(e.Stdin, passwordMaxBytes+1))
+		data, err := textfile.ReadArgument("-", e.Stdin, textfile.MaxBytes)
 		if err != nil {
 			return "", false, &session.Failure{What: "cannot read the password", Cause: err}
 		}

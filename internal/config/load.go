@@ -42,14 +42,14 @@ type Options struct {
 	// SecureListeners allows listeners with TLS or SASL. Without it they are rejected: a listener must never be opened
 	// with less protection than configured.
 	SecureListeners bool
-	ReadFile        func(string) ([]byte, error)        // default: os.ReadFile
+	ReadFile        func(string) ([]byte, error)        // default: the bytes of a file of at most textfile.MaxBytes
 	ReadDir         func(string) ([]os.DirEntry, error) // default: os.ReadDir
 	Geteuid         func() int                          // default: os.Geteuid
 }
 
 func (o Options) withDefaults() Options {
 	if o.ReadFile == nil {
-		o.ReadFile = os.ReadFile
+		o.ReadFile = func(path string) ([]byte, error) { return textfile.ReadBytes(path, textfile.MaxBytes) }
 	}
 	if o.ReadDir == nil {
 		o.ReadDir = os.ReadDir

@@ -16,6 +16,19 @@ type Entry struct {
 	Line        int // 1-based line on which the entry begins
 }
 
+// Read is [Parse] for the file at a path. An error names the file.
+func Read(path string) ([]Entry, error) {
+	text, err := textfile.Read(path, textfile.MaxBytes, textfile.Latin1)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := ParseText(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return entries, nil
+}
+
 // Parse is [ParseText] for the bytes of a file. Without a byte order mark they are ISO-8859-1, as Kafka reads server.properties.
 func Parse(data []byte) ([]Entry, error) {
 	text, err := textfile.Decode(data, textfile.Latin1)

@@ -3,6 +3,8 @@
 package textfile
 
 import (
+	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +13,12 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+)
+
+// The limits of files that are read whole. They are far above real files, and stop one that was named by mistake before it fills the memory.
+const (
+	MaxBytes     = 16 << 20  // settings, schemas, certificates and passwords
+	MaxListBytes = 512 << 20 // files that grow with a cluster, such as a plan with a line for each partition
 )
 
 // Unmarked says how a format is read if its file has no byte order mark.
@@ -22,29 +30,105 @@ const (
 	Latin1                 // ISO-8859-1, as Java reads properties
 )
 
+func (u Unmarked) newDecoder() transform.Transformer {
+	if u == Latin1 {
+		return unicode.BOMOverride(charmap.ISO8859_1.NewDecoder())
+	}
+	return unicode.BOMOverride(encoding.Nop.NewDecoder())
+}
+
 // Decode returns the content of a file as UTF-8, without its byte order mark. A file without a mark is read as unmarked says.
 func Decode(data []byte, unmarked Unmarked) ([]byte, error) {
-	fallback := encoding.Nop
-	if unmarked == Latin1 {
-		fallback = charmap.ISO8859_1
-	}
-	text, _, err := transform.Bytes(unicode.BOMOverride(fallback.NewDecoder()), data)
+	text, _, err := transform.Bytes(unmarked.newDecoder(), data)
 	return text, err
 }
 
 // Read returns the content of a file as [Decode] does. The file may be a pipe. It must not have more than maxBytes.
 func Read(path string, maxBytes int64, unmarked Unmarked) ([]byte, error) {
+	data, err := ReadBytes(path, maxBytes)
+	if err != nil {
+		return nil, err
+	}
+	return Decode(data, unmarked)
+}
+
+// ReadArgument is [Read] for an argument of a command, where - stands for standard input.
+func ReadArgument(path string, stdin io.Reader, maxBytes int64) ([]byte, error) {
+	if path != "-" {
+		return Read(path, maxBytes, AsIs)
+	}
+	data, err := readAll(stdin, "the input", maxBytes)
+	if err != nil {
+		return nil, err
+	}
+	return Decode(data, AsIs)
+}
+
+// ReadBytes is [Read] without the decoding, for a caller that calls [Decode] later or needs the exact bytes.
+func ReadBytes(path string, maxBytes int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // read only
-	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
-	if err != nil {
-		return nil, err
+	return ReadOpened(f, maxBytes)
+}
+
+// ReadOpened is [ReadBytes] for a file that the caller has opened.
+func ReadOpened(f *os.File, maxBytes int64) ([]byte, error) {
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > maxBytes {
+		return nil, tooLarge(f.Name(), maxBytes)
 	}
-	if int64(len(data)) > maxBytes {
-		return nil, fmt.Errorf("%s has more than %d bytes", path, maxBytes)
+	return readAll(f, f.Name(), maxBytes)
+}
+
+func readAll(r io.Reader, name string, maxBytes int64) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
+	if err == nil && int64(len(data)) > maxBytes {
+		return nil, tooLarge(name, maxBytes)
 	}
-	return Decode(data, unmarked)
+	return data, err
+}
+
+func tooLarge(name string, maxBytes int64) error {
+	return fmt.Errorf("%s has more than %d bytes", name, maxBytes)
+}
+
+// NewReader returns a stream of any length, as [Decode] does with AsIs.
+func NewReader(r io.Reader) io.Reader {
+	source := bufio.NewReaderSize(r, 128<<10)
+	return &streamReader{source, transform.NewReader(source, &promptDecoder{Transformer: AsIs.newDecoder()})}
+}
+
+// streamReader returns all that has arrived with one read. The library's reader returns at most 4 KiB at a time.
+type streamReader struct {
+	source  *bufio.Reader
+	decoded io.Reader
+}
+
+// Read implements [io.Reader].
+func (r *streamReader) Read(p []byte) (n int, err error) {
+	for n == 0 || r.source.Buffered() > 0 {
+		size, err := r.decoded.Read(p[n:])
+		n += size
+		if err != nil || n == len(p) {
+			return n, err
+		}
+	}
+	return n, nil
+}
+
+// promptDecoder is a decoder that does not hold back a short first line. The library waits for three bytes before it decides. So if
+// a program writes "1\n" to a pipe and then waits for the effect, both would wait for ever.
+type promptDecoder struct {
+	transform.Transformer
+	hasBegun bool
+}
+
+// Transform implements [transform.Transformer].
+func (d *promptDecoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	isShortLine := !d.hasBegun && len(src) < 3 && bytes.HasSuffix(src, []byte("\n"))
+	nDst, nSrc, err = d.Transformer.Transform(dst, src, atEOF || isShortLine)
+	d.hasBegun = d.hasBegun || nSrc > 0
+	return nDst, nSrc, err
 }

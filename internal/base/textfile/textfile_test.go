@@ -1,9 +1,13 @@
 package textfile
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/iotest"
 )
 
 func TestByteOrderMarkSelectsTheEncoding(t *testing.T) {
@@ -35,5 +39,20 @@ func TestReadLimitsTheSize(t *testing.T) {
 	}
 	if got, err := Read(path, 3, AsIs); err == nil {
 		t.Errorf("above the limit: %q", got)
+	}
+}
+
+func TestStreamIsDecodedInAnyPieces(t *testing.T) {
+	for _, data := range []string{"a\né\n", "\xef\xbb\xbfa\né\n", "\xff\xfea\x00\n\x00\xe9\x00\n\x00", "\xfe\xff\x00a\x00\n\x00\xe9\x00\n"} {
+		if got, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(data)))); err != nil || string(got) != "a\né\n" {
+			t.Errorf("%q: got %q and %v", data, got, err)
+		}
+	}
+}
+
+func TestShortFirstLineIsNotHeldBack(t *testing.T) {
+	in := io.MultiReader(strings.NewReader("1\n"), iotest.ErrReader(errors.New("a pipe would block here")))
+	if n, err := NewReader(in).Read(make([]byte, 10)); n != 2 || err != nil {
+		t.Errorf("got %d bytes and %v", n, err)
 	}
 }

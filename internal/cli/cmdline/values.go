@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -163,6 +164,9 @@ func Unescape(s string) string {
 
 // DecodeJSON decodes one JSON value and rejects fields that it does not know.
 func DecodeJSON(b []byte, v any) error {
+	if !utf8.Valid(b) { // the decoder would replace such bytes
+		return errors.New("it is not UTF-8")
+	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {

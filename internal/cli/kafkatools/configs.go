@@ -3,14 +3,13 @@ package kafkatools
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -133,11 +132,7 @@ func runKafkaConfigs(e *env, args []string) error {
 
 // readKeyValueSettings are the settings in a properties file, as key=value.
 func readKeyValueSettings(path string) ([]string, error) {
-	content, err := os.ReadFile(path)
-	var settings []config.Property
-	if err == nil {
-		settings, err = config.ParseProperties(content)
-	}
+	settings, err := properties.Read(path)
 	if err != nil {
 		return nil, &session.Failure{What: "cannot read the settings", Cause: err}
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -136,7 +136,7 @@ func (o *producerPerf) check(e *env) error {
 	}
 	path, _ := filepath.Abs(o.payloadFile)
 	fmt.Fprintln(e.Stdout, "Reading payloads from:", path)
-	content, err := os.ReadFile(o.payloadFile)
+	content, err := textfile.Read(o.payloadFile, textfile.MaxListBytes, textfile.AsIs)
 	if err != nil {
 		return &session.Failure{What: "cannot read the messages", Cause: err}
 	}

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -131,7 +131,7 @@ func reassignError(format string, args ...any) error {
 }
 
 func readFileForTool(file string) ([]byte, error) {
-	content, err := os.ReadFile(file)
+	content, err := textfile.Read(file, textfile.MaxListBytes, textfile.AsIs)
 	if err != nil {
 		return nil, reassignError("Error: %v", err)
 	}

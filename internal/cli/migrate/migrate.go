@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/owner"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/zkstore"
@@ -76,12 +77,8 @@ func NamesZooKeeper(path string) bool {
 	if path == fromEnvironment {
 		return true // the command rejects settings without zookeeper.connect
 	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return false
-	}
-	properties, _ := config.ParseProperties(data) // the command reports a file that cannot be parsed
-	return slices.ContainsFunc(properties, func(p config.Property) bool { return p.Name == "zookeeper.connect" && p.Value != "" })
+	entries, _ := properties.Read(path) // the command reports a file that cannot be read
+	return slices.ContainsFunc(entries, func(p config.Property) bool { return p.Name == "zookeeper.connect" && p.Value != "" })
 }
 
 // switchToBrokerUser switches to the user that runs the broker, for subcommands that write to the data directories.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -80,12 +81,8 @@ func readZooKeeperTLSSettings(path string) (settings []string, err error) {
 	if path == "" {
 		return nil, nil
 	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	properties, err := config.ParseProperties(data)
-	for _, p := range properties {
+	entries, err := properties.Read(path)
+	for _, p := range entries {
 		if strings.HasPrefix(p.Name, "zookeeper.ssl.") {
 			settings = append(settings, p.Name+"="+p.Value)
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools/storage"
 	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -121,11 +122,7 @@ func (p Pod) checkOperatorVersion() error {
 
 // readProperties returns the operator's settings as they are written.
 func (p Pod) readProperties() ([]config.Property, error) {
-	content, err := os.ReadFile(p.file(settingsFile))
-	if err != nil {
-		return nil, err
-	}
-	return config.ParseProperties(content)
+	return properties.Read(p.file(settingsFile))
 }
 
 func (p Pod) readWord(name string) (string, error) {

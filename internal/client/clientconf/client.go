@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -84,12 +85,9 @@ type reader struct {
 func Load(path string, more []config.Property, o Options) (*Client, error) {
 	var props []config.Property
 	if path != "" {
-		data, err := os.ReadFile(path)
-		if err != nil {
+		var err error
+		if props, err = properties.Read(path); err != nil {
 			return nil, err
-		}
-		if props, err = config.ParseProperties(data); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 	}
 	c, err := Parse(append(props, more...), o)

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/kerberos"
 	"github.com/barnabas-broker/barnabas/auth/scramclient"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
@@ -71,7 +71,7 @@ func (r *reader) findLoginModule(module string) (login, error) {
 		}
 		entries = append(entries, e)
 	} else if path := r.jvmProperties("java.security.auth.login.config"); path != "" {
-		data, err := os.ReadFile(path)
+		data, err := textfile.Read(path, textfile.MaxBytes, textfile.AsIs)
 		if err != nil {
 			return login{}, err
 		}

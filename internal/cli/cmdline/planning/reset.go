@@ -6,12 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -106,16 +105,8 @@ func SortedPartitionsOf(ctx context.Context, a *ops.Admin, specs []string) (all 
 // topic,partition,offset, with the group as an extra first column if there are several groups. The name - means standard
 // input.
 func ReadResetFile(of *ResetOptions, stdin io.Reader) (map[string]map[int32]int64, error) {
-	in, name := stdin, of.File
-	if name != "-" {
-		file, err := os.Open(name)
-		if err != nil {
-			return nil, &session.Failure{What: "cannot read the plan", Cause: err}
-		}
-		defer file.Close() //nolint:errcheck // read only
-		in = file
-	}
-	content, err := io.ReadAll(in)
+	name := of.File
+	content, err := textfile.ReadArgument(name, stdin, textfile.MaxListBytes)
 	if err != nil {
 		return nil, &session.Failure{What: "cannot read the plan", Cause: err}
 	}
@@ -154,7 +145,11 @@ func ReadResetFile(of *ResetOptions, stdin io.Reader) (map[string]map[int32]int6
 		if err != nil {
 			return nil, &session.Failure{What: "cannot read the plan " + name, Cause: err}
 		}
-		if slices.Equal(fields, []string{"topic", "partition", "offset"}) {
+		for i := max(0, len(fields)-3); i < len(fields); i++ { // the id of a group may end with a space
+			fields[i] = strings.TrimSpace(fields[i])
+		}
+		// Spreadsheets add a header, and rows of empty cells.
+		if strings.Join(fields, "") == "" || strings.EqualFold(strings.Join(fields, ","), "topic,partition,offset") {
 			continue
 		}
 		if len(fields) == 4 {

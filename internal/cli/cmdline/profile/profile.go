@@ -7,9 +7,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf16"
 
 	"github.com/barnabas-broker/barnabas/auth/bearer"
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
@@ -78,25 +78,7 @@ func (p *Profile) MakePathsAbsolute() (err error) {
 func (p *Profile) encode() []byte {
 	var text []byte
 	for _, property := range p.ClientProperties() {
-		text = append(appendEscaped(text, property.Name, " =:#!"), '=')
-		text = append(appendEscaped(text, strings.TrimSpace(property.Value), ""), '\n')
-	}
-	return text
-}
-
-// appendEscaped appends s in ASCII. It also escapes the characters in special.
-func appendEscaped(text []byte, s, special string) []byte {
-	for _, unit := range utf16.Encode([]rune(s)) {
-		switch {
-		case unit == '\n':
-			text = append(text, `\n`...)
-		case unit < ' ' || unit > '~':
-			text = fmt.Appendf(text, `\u%04x`, unit)
-		case unit == '\\' || strings.ContainsRune(special, rune(unit)):
-			text = append(text, '\\', byte(unit))
-		default:
-			text = append(text, byte(unit))
-		}
+		text = fmt.Appendf(text, "%s=%s\n", properties.EscapeKey(property.Name), properties.Escape(strings.TrimSpace(property.Value)))
 	}
 	return text
 }

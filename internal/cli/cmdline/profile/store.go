@@ -10,8 +10,9 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
-	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 )
 
 const (
@@ -86,16 +87,12 @@ func (s Store) Load(name string) (*Profile, error) {
 	case runtime.GOOS != "windows" && info.Mode().Perm()&0o077 != 0:
 		return nil, fmt.Errorf("other users have access to the profile %s: run %s", name, suggest.Command("chmod 600 %s", path).Bare())
 	}
-	data, err := os.ReadFile(path)
+	entries, err := properties.Read(path)
 	if err != nil {
 		return nil, err
 	}
-	properties, err := config.ParseProperties(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
 	p := &Profile{Name: name, Values: map[string]string{}}
-	for _, property := range properties {
+	for _, property := range entries {
 		p.Values[property.Name] = property.Value
 	}
 	if p.Address() == "" {
@@ -141,7 +138,7 @@ func (s Store) Current() (string, error) {
 	if !s.exists() {
 		return "", nil
 	}
-	name, err := os.ReadFile(filepath.Join(s.dir, currentFile))
+	name, err := textfile.Read(filepath.Join(s.dir, currentFile), textfile.MaxBytes, textfile.AsIs)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
