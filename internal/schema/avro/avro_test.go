@@ -248,3 +248,15 @@ func TestAssumptionEndsWithItsMismatch(t *testing.T) {
 		t.Error("a record is compatible though it contains one that is not")
 	}
 }
+
+func TestWholeNumberWithAPointIsAnIntegerUnlessAFloatFits(t *testing.T) {
+	for schema, want := range map[string]string{`"int"`: "\x02", `["null","long"]`: "\x02\x02", `["long","float"]`: "\x02\x00\x00\x80\x3f"} {
+		s, err := ParseWith(document.Options{}, schema)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := s.Encode(nil, &document.Value{Kind: document.Number, Text: "1.0"}); err != nil || string(got) != want {
+			t.Errorf("%s: got %q and %v, want %q", schema, got, err, want)
+		}
+	}
+}

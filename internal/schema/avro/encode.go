@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
@@ -77,9 +78,9 @@ func (e *encoder) encodeSimple(n *node, v *document.Value) bool {
 		}
 		return true
 	case (k == kindInt || k == kindLong) && v.Kind == document.Number:
-		i, err := strconv.ParseInt(v.Text, 10, 64)
+		i, ok := v.Integer()
 		e.appendLong(i)
-		return err == nil && (k == kindLong || int64(int32(i)) == i)
+		return ok && (k == kindLong || int64(int32(i)) == i)
 	case k == kindFloat && isFloat(v):
 		f, err := strconv.ParseFloat(v.Text, 32)
 		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(f)))
@@ -128,6 +129,9 @@ func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
 			return e.value(n.branches[i], &v.Items[0], depth+1)
 		}
 	}
+	// 1.0 fits an integer too. But if the union also has a float, the point says which of them is meant.
+	prefersFloat := v.Kind == document.Number && strings.ContainsAny(v.Text, ".eE") &&
+		slices.ContainsFunc(n.branches, func(b *node) bool { return b.kind == kindFloat || b.kind == kindDouble })
 	start, err := len(e.out), error(nil)
 	for i, b := range n.branches {
 		if b.kind == kindNull && v.Kind != document.Null {
@@ -135,6 +139,9 @@ func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
 		}
 		if v.Kind == document.Text && (b.kind == kindFloat || b.kind == kindDouble) {
 			continue // without a type name, "NaN" is taken as a string, not as a float
+		}
+		if (b.kind == kindInt || b.kind == kindLong) && prefersFloat {
+			continue
 		}
 		e.out = e.out[:start]
 		e.appendLong(int64(i))
@@ -150,8 +157,12 @@ func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
 }
 
 func (e *encoder) record(n *node, v *document.Value, depth int) error {
-	for _, key := range v.Keys {
+	isInOrder := func(i int) bool { return i < len(v.Keys) && i < len(n.fields) && v.Keys[i] == n.fields[i].name } // spares the searches
+	for i, key := range v.Keys {
 		e.steps += 1 + len(key)/32
+		if isInOrder(i) {
+			continue
+		}
 		if _, ok := n.byName[key]; !ok {
 			return document.Mismatchf("the record has no field %q", key)
 		}
@@ -161,7 +172,12 @@ func (e *encoder) record(n *node, v *document.Value, depth int) error {
 	for i := range n.fields {
 		f := &n.fields[i]
 		e.steps += len(f.name) / 32
-		given := v.Get(f.name)
+		var given *document.Value
+		if isInOrder(i) {
+			given = &v.Items[i]
+		} else {
+			given = v.Get(f.name)
+		}
 		e.inDefault = was || given == nil
 		if given == nil {
 			given = f.initial

@@ -2,7 +2,9 @@ package document
 
 import (
 	"fmt"
+	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -45,4 +47,25 @@ func (m *Mismatch) Error() string {
 		}
 	}
 	return fmt.Sprintf(m.format, args...) + " (at /" + strings.Join(path, "/") + ")"
+}
+
+// Integer returns the value of a number that is whole and fits 64 bits, in any notation: programs that know only floats write 1 as 1.0.
+func (v *Value) Integer() (_ int64, ok bool) {
+	if v.Kind != Number {
+		return 0, false
+	}
+	if n, err := strconv.ParseInt(v.Text, 10, 64); err == nil {
+		return n, true
+	}
+	// The exact value of a long number, or of one with a large exponent, would take long to calculate.
+	const maxBytes, exponentBits = 100, 8
+	_, exponent, hasExponent := strings.Cut(strings.ToLower(v.Text), "e")
+	if _, err := strconv.ParseInt(exponent, 10, exponentBits); len(v.Text) > maxBytes || (hasExponent && err != nil) {
+		return 0, false
+	}
+	exact, ok := new(big.Rat).SetString(v.Text)
+	if !ok || !exact.IsInt() || !exact.Num().IsInt64() {
+		return 0, false
+	}
+	return exact.Num().Int64(), true
 }

@@ -41,3 +41,34 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestDataThatIsNotUTF8IsRejected(t *testing.T) {
+	for _, data := range []string{"\"B\xe4r\"", "{\"\xf6\":1}", `["\ud800"]`} {
+		if _, err := ParseData([]byte(data)); err != ErrNotUTF8 {
+			t.Errorf("%q: %v", data, err)
+		}
+	}
+}
+
+func TestParserIsReused(t *testing.T) {
+	p := NewDataParser()
+	defer p.Release()
+	for _, data := range []string{`{"a":[1,{"b":"\\"},[]],"c":{"d":true}}`, `[{"x":2},3]`, `7`, `{"a":[1,2,3,4,5,6,7,8,9],"b":{}}`} {
+		if v, err := p.Parse([]byte(data)); err != nil || v.Compact(false) != data {
+			t.Errorf("%s is read as %s, %v", data, v.Compact(false), err)
+		}
+	}
+}
+
+func TestWholeNumberIsAnIntegerInAnyNotation(t *testing.T) {
+	for text, want := range map[string]int64{"-7": -7, "1.0": 1, "1e3": 1000, "2.50E+1": 25, "-0.0": 0, "9007199254740993.0": 9007199254740993} {
+		if got, ok := (&Value{Kind: Number, Text: text}).Integer(); !ok || got != want {
+			t.Errorf("%s: got %d, %t", text, got, ok)
+		}
+	}
+	for _, text := range []string{"1.5", "1e-1", "9223372036854775808", "1e19", "1e999999999", "1.0000000000000000001"} {
+		if got, ok := (&Value{Kind: Number, Text: text}).Integer(); ok {
+			t.Errorf("%s is taken for %d", text, got)
+		}
+	}
+}

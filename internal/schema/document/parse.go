@@ -3,10 +3,12 @@ package document
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"encoding/json/jsontext"
@@ -23,14 +25,67 @@ func Parse(text string, budget *Budget) (Value, error) {
 	return v, err
 }
 
+// ErrNotUTF8 rejects JSON with other bytes, or with half of a surrogate pair. To replace these would make different texts equal.
+var ErrNotUTF8 = errors.New("the JSON has a text that is not UTF-8")
+
 // ParseData reads the JSON of a key or a value of a record. It rejects an object that has a key twice, because the reader of
 // the record might use the value that was not checked.
-func ParseData(data []byte) (Value, error) {
+func ParseData(data []byte) (Value, error) { return new(DataParser).parse(data) }
+
+// DataParser is [ParseData] for many documents. Each reuses the memory of the one before.
+type DataParser struct {
+	sizes []int32
+	items []Value
+	keys  []string
+	root  Value
+}
+
+// maxReusedValues limits the memory that a pooled DataParser keeps.
+const maxReusedValues = 2000
+
+var dataParsers = sync.Pool{New: func() any { return new(DataParser) }}
+
+// NewDataParser returns a parser from a pool. The caller calls Release.
+func NewDataParser() *DataParser { return dataParsers.Get().(*DataParser) }
+
+// Parse returns a value that is valid until the next call of a method.
+func (p *DataParser) Parse(data []byte) (_ *Value, err error) {
+	p.root, err = p.parse(data)
+	return &p.root, err
+}
+
+// Release returns the parser to the pool.
+func (p *DataParser) Release() {
+	if cap(p.items) <= maxReusedValues {
+		dataParsers.Put(p)
+	}
+}
+
+func (p *DataParser) parse(data []byte) (Value, error) {
 	if len(data) > MaxDataBytes {
 		return Value{}, ErrDataTooLarge
 	}
-	r := reader{text: string(data)}
-	return r.read(data)
+	if !jsontext.Value(data).IsValid(withDuplicates) {
+		return Value{}, cmp.Or(syntaxError(data), ErrNotUTF8)
+	}
+	r := reader{text: string(data), sizes: p.sizes[:0], isUTF8: true}
+	values, err := r.countItems()
+	if err != nil {
+		return Value{}, err
+	}
+	p.sizes, p.items, p.keys = r.sizes, slices.Grow(p.items[:0], values), slices.Grow(p.keys[:0], values)
+	r.items, r.keys = p.items, p.keys
+	return r.value()
+}
+
+var withDuplicates = jsontext.AllowDuplicateNames(true)
+
+// syntaxError describes why data is not JSON. It returns nil if only the encoding of a text is wrong.
+func syntaxError(data []byte) error {
+	if jsontext.Value(data).IsValid(withDuplicates, jsontext.AllowInvalidUTF8(true)) {
+		return nil
+	}
+	return cmp.Or(json.Unmarshal(data, new(json.RawMessage)), io.ErrUnexpectedEOF)
 }
 
 // The memory of a Value, of a key, and of an entry in Value.places, in bytes.
@@ -42,23 +97,37 @@ type reader struct {
 	pos    int
 	budget *Budget // nil for data, which is limited by MaxDataValues
 	sizes  []int32 // the number of items of each array and object that was not read yet, in the order of the text
+	isUTF8 bool    // the text is known to be UTF-8
+
+	// For data, all arrays and objects take their members from these. A schema allocates each on its own, so that a part that is kept
+	// does not keep the rest.
+	items []Value
+	keys  []string
+}
+
+// take returns an empty slice with room for size elements, from the spare capacity of shared if that is enough.
+func take[T any](shared *[]T, size int) []T {
+	if size == 0 || size > cap(*shared) {
+		return slices.Grow([]T(nil), size)
+	}
+	taken := (*shared)[:0:size]
+	*shared = (*shared)[size:size]
+	return taken
 }
 
 // read validates and parses r.text. data must hold the same bytes.
 func (r *reader) read(data []byte) (Value, error) {
-	if !jsontext.Value(data).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) {
-		// Unmarshal provides a descriptive error
-		err := json.Unmarshal(data, new(json.RawMessage))
-		return Value{}, cmp.Or(err, io.ErrUnexpectedEOF)
+	if err := syntaxError(data); err != nil {
+		return Value{}, err
 	}
-	if err := r.countItems(); err != nil {
+	if _, err := r.countItems(); err != nil {
 		return Value{}, err
 	}
 	return r.value()
 }
 
-// countItems fills r.sizes, so that each slice is allocated once, and only after the limits were checked.
-func (r *reader) countItems() error {
+// countItems fills r.sizes, so that each slice is allocated once, and only after the limits were checked. It returns the number of values.
+func (r *reader) countItems() (int, error) {
 	var stack [16]int
 	open, values := stack[:0], 1 // open has indexes into r.sizes
 	for i := 0; i < len(r.text); i++ {
@@ -70,12 +139,12 @@ func (r *reader) countItems() error {
 			open = open[:len(open)-1]
 			continue
 		case len(open) > MaxDepth:
-			return fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
+			return 0, fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
 		case len(open) > 0 && (c == ',' || r.sizes[open[len(open)-1]] == 0):
 			r.sizes[open[len(open)-1]]++
 			values++
 			if r.budget == nil && values > MaxDataValues {
-				return fmt.Errorf("more than %d values", MaxDataValues)
+				return 0, fmt.Errorf("more than %d values", MaxDataValues)
 			}
 		}
 		switch c {
@@ -85,7 +154,7 @@ func (r *reader) countItems() error {
 			open, r.sizes = append(open, len(r.sizes)), append(r.sizes, 0)
 		}
 	}
-	return r.spend(values * valueBytes)
+	return values, r.spend(values * valueBytes)
 }
 
 func (r *reader) spend(bytes int) error {
@@ -97,16 +166,15 @@ func (r *reader) spend(bytes int) error {
 
 // endOfString returns the position after the JSON string that begins at start, or the end of the text if it has no end.
 func endOfString(text string, start int) int {
-	for i := start + 1; ; {
-		before, _, found := strings.Cut(text[i:], `"`)
-		if !found {
-			return len(text)
-		}
-		i += len(before) + 1
-		if backslashes := len(before) - len(strings.TrimRight(before, `\`)); backslashes%2 == 0 {
-			return i
+	for i := start + 1; i < len(text); i++ {
+		switch text[i] {
+		case '"':
+			return i + 1
+		case '\\':
+			i++
 		}
 	}
+	return len(text)
 }
 
 // peekToken skips white space and separators, and returns the byte after them.
@@ -133,11 +201,11 @@ func (r *reader) value() (v Value, err error) {
 	default:
 		v.Kind = Number
 	}
-	v.Text = r.text[r.pos:]
-	if end := strings.IndexAny(v.Text, ",]} \t\r\n"); end >= 0 {
-		v.Text = v.Text[:end]
+	start := r.pos
+	for r.pos < len(r.text) && r.text[r.pos] > ' ' && r.text[r.pos] != ',' && r.text[r.pos] != ']' && r.text[r.pos] != '}' {
+		r.pos++
 	}
-	r.pos += len(v.Text)
+	v.Text = r.text[start:r.pos]
 	return v, nil
 }
 
@@ -145,7 +213,7 @@ func (r *reader) value() (v Value, err error) {
 func (r *reader) readString() string {
 	start := r.pos
 	r.pos = endOfString(r.text, start)
-	if text := r.text[start+1 : r.pos-1]; !strings.Contains(text, `\`) && utf8.ValidString(text) {
+	if text := r.text[start+1 : r.pos-1]; strings.IndexByte(text, '\\') < 0 && (r.isUTF8 || utf8.ValidString(text)) {
 		return text
 	}
 	text, _ := jsontext.AppendUnquote(nil, r.text[start:r.pos]) // the only possible error is about invalid characters
@@ -155,7 +223,7 @@ func (r *reader) readString() string {
 func (r *reader) readContainer(kind Kind) (Value, error) {
 	size := int(r.sizes[0])
 	r.sizes = r.sizes[1:]
-	v := Value{Kind: kind, Items: slices.Grow([]Value(nil), size)}
+	v := Value{Kind: kind, Items: take(&r.items, size)}
 	if kind == Object {
 		if err := r.makeKeys(&v, size); err != nil {
 			return v, err
@@ -191,7 +259,7 @@ func (r *reader) makeKeys(v *Value, size int) error {
 		}
 		v.places = make(map[string]int, size)
 	}
-	v.Keys = slices.Grow(v.Keys, size)
+	v.Keys = take(&r.keys, size)
 	return r.spend(size * keyBytes)
 }
 

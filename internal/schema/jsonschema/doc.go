@@ -5,5 +5,6 @@
 // a URL. A Schema is immutable, and any number of goroutines may use it.
 //
 // Data is validated by github.com/santhosh-tekuri/jsonschema, which has no limits of its own. translate.go bounds what it
-// compiles, and guard.go bounds a validation. Read both against the library's source when you update it.
+// compiles, and guard.go bounds a validation. Read both against the library's source when you update it. shape.go spares
+// it the documents that are plainly valid.
 package jsonschema

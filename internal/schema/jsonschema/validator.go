@@ -18,9 +18,10 @@ import (
 type Validator struct {
 	meter
 	root        *library.Schema
-	bytes       int // about the memory that compiling took
-	depth       int // the number of guards that are running
-	memberSteps int // the cost of tracking a member for unevaluatedItems and unevaluatedProperties; 0 without these
+	shape       *shape // of root; nil if the schema has no shape
+	bytes       int    // about the memory that compiling took
+	depth       int    // the number of guards that are running
+	memberSteps int    // the cost of tracking a member for unevaluatedItems and unevaluatedProperties; 0 without these
 }
 
 // NewValidator compiles a stored schema. It reads neither files nor the network.
@@ -59,6 +60,7 @@ func (c *Validator) compile(p *parser) error {
 		}
 	}
 	c.root, c.bytes = entries[0], t.bytes
+	c.shape = newShape(c.root, map[*library.Schema]*shape{}) // before the guards take the keywords away
 	c.installGuards(entries)
 	return nil
 }
@@ -68,7 +70,14 @@ func (c *Validator) compile(p *parser) error {
 func (c *Validator) Size() int { return c.bytes / 2 }
 
 // Validate returns one reason why a document is not valid, or why it cannot be checked.
-func (c *Validator) Validate(v *document.Value) (err error) {
+func (c *Validator) Validate(v *document.Value) error {
+	if steps := maxShapeSteps; c.shape.fits(v, 0, &steps) {
+		return nil
+	}
+	return c.validateByLibrary(v)
+}
+
+func (c *Validator) validateByLibrary(v *document.Value) (err error) {
 	value, err := plainValue(v)
 	if err != nil {
 		return err

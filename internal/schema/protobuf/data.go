@@ -40,6 +40,13 @@ func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
 	if md == nil || !isRecordType(md) {
 		return nil, errNoMessage
 	}
+	if text, ok := d.layoutOf(md).decodePlain(data, maxBytes); ok {
+		return text, nil
+	}
+	return d.decodeByLibrary(md, data, maxBytes)
+}
+
+func (d *dataTypes) decodeByLibrary(md protoreflect.MessageDescriptor, data []byte, maxBytes int) ([]byte, error) {
 	types := d.types
 	w := costEstimator{types: types, maxBytes: maxBytes}
 	if err := w.measureMessage(md, data, 0); err != nil {
@@ -153,13 +160,22 @@ func (s *Schema) BinaryFields(data []byte, each func([]byte)) error {
 }
 
 func (d *dataTypes) appendMessage(dst []byte, md protoreflect.MessageDescriptor, text []byte) ([]byte, error) {
-	v, err := document.ParseData(text)
+	parser := document.NewDataParser()
+	defer parser.Release()
+	v, err := parser.Parse(text)
 	if err != nil {
 		return nil, err
 	}
-	if steps := 0; !fitsJSONParseLimit(&v, 0, 1, &steps) {
+	if steps := 0; !fitsJSONParseLimit(v, 0, 1, &steps) {
 		return nil, document.ErrDataTooLarge
 	}
+	if data, ok := d.layoutOf(md).encodePlain(dst, v); ok {
+		return data, nil
+	}
+	return d.encodeByLibrary(dst, md, text)
+}
+
+func (d *dataTypes) encodeByLibrary(dst []byte, md protoreflect.MessageDescriptor, text []byte) ([]byte, error) {
 	m := dynamicpb.NewMessage(md)
 	if err := (protojson.UnmarshalOptions{Resolver: d.types}).Unmarshal(text, m); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
@@ -21,6 +22,8 @@ import (
 type dataTypes struct {
 	file  protoreflect.FileDescriptor
 	types *protoregistry.Types // for extensions, and for the content of an Any
+
+	layouts sync.Map // a *layout for each protoreflect.MessageDescriptor that data has used
 }
 
 // What the Protobuf library allocates for a type and for a field, in bytes.
@@ -66,7 +69,7 @@ func (s *Schema) buildDataTypes() (*dataTypes, error) {
 			registerTypes(types, f.descriptor.Messages(), f.descriptor.Extensions())
 		}
 	}
-	return &dataTypes{own.descriptor, types}, nil
+	return &dataTypes{file: own.descriptor, types: types}, nil
 }
 
 // registerTypes ignores conflicts: the first type with a name has it.

@@ -7,7 +7,7 @@
 //
 // The package has its own parser for two reasons. Confluent's tools write schemas that a compiler rejects. And schemas come
 // from clients, so each part is counted against a budget of memory before it is allocated. The Protobuf library sees a
-// schema only to convert data.
+// schema only to convert data, and only the data that is not plain (layout.go).
 //
 // A Schema is immutable, and any number of goroutines may use it.
 package protobuf

@@ -65,6 +65,19 @@ func newCodec(id int, s sr.Schema, imports []document.Import) (c *Codec, err err
 	return c, err
 }
 
+// Clone returns a codec of the same schema for another goroutine.
+func (c *Codec) Clone() *Codec {
+	if c == nil {
+		return nil
+	}
+	clone := *c
+	clone.held, clone.cached = nil, weak.Pointer[parsedSchema]{}
+	if c.held != nil {
+		clone.held = &parsedSchema{avro: c.held.avro, protobuf: c.held.protobuf} // these two are immutable
+	}
+	return &clone
+}
+
 func (c *Codec) parsed() (*parsedSchema, error) {
 	if p := cmp.Or(c.held, c.cached.Value()); p != nil || c.err != nil {
 		return p, c.err
@@ -130,12 +143,14 @@ func (c *Codec) Encode(text []byte, message string) (data []byte, err error) {
 	if p.protobuf != nil {
 		return p.protobuf.Encode(data, text, message)
 	}
-	v, err := document.ParseData(text)
+	parser := document.NewDataParser()
+	defer parser.Release()
+	v, err := parser.Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	if p.avro != nil {
-		return p.avro.EncodeAs(c.style, data, &v)
+		return p.avro.EncodeAs(c.style, data, v)
 	}
 	if p.validator == nil {
 		if p.validator, err = jsonschema.NewValidator(c.text, c.imports...); err != nil {
@@ -145,12 +160,31 @@ func (c *Codec) Encode(text []byte, message string) (data []byte, err error) {
 			c.held = nil // Schemas counts only the text
 		}
 	}
-	if err := p.validator.Validate(&v); err != nil {
+	if err := p.validator.Validate(v); err != nil {
 		return nil, err
+	}
+	if !hasWhiteSpace(text) {
+		return append(data, text...), nil
 	}
 	compact := bytes.NewBuffer(data)
 	err = json.Compact(compact, text)
 	return compact.Bytes(), err
+}
+
+// hasWhiteSpace reports whether valid JSON has white space outside its strings.
+func hasWhiteSpace(text []byte) bool {
+	isInString := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			isInString = !isInString
+		case c == '\\':
+			i++
+		case c <= ' ' && !isInString:
+			return true
+		}
+	}
+	return false
 }
 
 // Replace encodes JSON that is to take the place of a decoded part, in a record that keeps its headers.

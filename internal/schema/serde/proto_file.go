@@ -2,11 +2,13 @@ package serde
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
@@ -21,15 +23,11 @@ type ProtoFile struct {
 // ReadProtoFile reads a file, and its imports from the file's directory or one above. message names the type; "" stands for the first.
 func ReadProtoFile(name, message string) (_ *ProtoFile, err error) {
 	defer fault.Recover(&err)
-	text, err := os.ReadFile(name)
+	text, err := textfile.Read(name, textfile.MaxBytes, textfile.AsIs)
 	if err != nil {
 		return nil, err
 	}
-	dir, err := filepath.Abs(filepath.Dir(name))
-	if err != nil {
-		return nil, err
-	}
-	imports, err := readImports(dir, string(text), map[string]bool{})
+	imports, err := ReadImports(filepath.Dir(name), string(text), map[string]bool{})
 	if err != nil {
 		return nil, err
 	}
@@ -41,8 +39,9 @@ func ReadProtoFile(name, message string) (_ *ProtoFile, err error) {
 	return f, err
 }
 
-// readImports returns the files that a text imports, each after its own imports.
-func readImports(dir, text string, seen map[string]bool) (all []document.Import, _ error) {
+// ReadImports returns the files that a .proto text imports, each after its own imports. They are in dir or in a directory above it. The
+// names in seen are left out, and the others are added to it.
+func ReadImports(dir, text string, seen map[string]bool) (all []document.Import, _ error) {
 	names, err := protobuf.Imports(text)
 	if err != nil {
 		return nil, err
@@ -52,21 +51,33 @@ func readImports(dir, text string, seen map[string]bool) (all []document.Import,
 			continue
 		}
 		seen[name] = true
-		imported, err := os.ReadFile(filepath.Join(dir, name))
-		for root := dir; err != nil && root != filepath.Dir(root); {
-			root = filepath.Dir(root)
-			imported, err = os.ReadFile(filepath.Join(root, name))
-		}
+		imported, err := readImport(dir, name)
 		if err != nil {
-			return nil, fmt.Errorf("the import %s is neither in %s nor in a directory above it", name, dir)
+			return nil, err
 		}
-		more, err := readImports(dir, string(imported), seen)
+		more, err := ReadImports(dir, string(imported), seen)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		all = append(append(all, more...), document.Import{Name: name, Text: string(imported)})
 	}
 	return all, nil
+}
+
+func readImport(dir, name string) ([]byte, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	for root := dir; ; root = filepath.Dir(root) {
+		text, err := textfile.Read(filepath.Join(root, name), textfile.MaxBytes, textfile.AsIs)
+		if _, cannotOpen := errors.AsType[*fs.PathError](err); !cannotOpen {
+			return text, err
+		}
+		if root == filepath.Dir(root) {
+			return nil, fmt.Errorf("the import %s is neither in %s nor in a directory above it", name, dir)
+		}
+	}
 }
 
 // Decode returns a message as JSON. If the record names a schema, the file is taken for that schema.
