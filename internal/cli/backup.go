@@ -78,7 +78,7 @@ func (e *env) backupCluster(registryURL string) (*backup.Cluster, error) {
 		}
 		return registry, err
 	})
-	cluster := &backup.Cluster{Client: client, Timeout: e.Timeout, Registry: registry}
+	cluster := &backup.Cluster{Client: client, Timeout: e.Timeout, Registry: registry, ShowProgress: e.ShowProgress}
 	if e.HasTimeout {
 		cluster.WriteTimeout = e.Timeout
 	}

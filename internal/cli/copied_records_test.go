@@ -105,8 +105,8 @@ func TestUncommittedRecordsAreMarkedAndCopiedOnlyOnRequest(t *testing.T) {
 
 	file := writeTemporary(t, "lines", o.lines("letters"))
 	out := o.run(1, "produce", "produced", "--json", "-f", file)
-	o.expect("left out 1 record", out)
 	o.expect("cannot use line 3", out)
+	o.expect("left out 1 record", o.run(0, append([]string{"produce", "produced", "--json"}, strings.Split(o.lines("letters"), "\n")[:2]...)...))
 	o.run(0, "produce", "produced", "--json", "-f", file, "--uncommitted")
 	o.expectCommitted("produced", "0=valid 1=void 2=valid 3=open 4=plain")
 

@@ -19,15 +19,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 )
 
-func produceCommand() *command {
-	schemas := &schemaEncoder{}
-	o := recordio.ProduceOptions{Partition: -1, TimestampMs: -1, Acks: "all", Schemas: schemas}
-	var headers []string
-	var quiet bool
-	var partitioner string
-	return &command{
-		name: "produce", args: "TOPIC [VALUE...]", maxArgs: -1, summary: "write records from standard input or from arguments",
-		detail: `
+const produceDetail = `
+A line ends with LF or CR LF, and a byte order mark selects the encoding. A blank line is skipped if it can be no record.
+A file is checked first, so a bad line in it writes nothing. A pipe stops at that line, and says which lines are written.
+
 --json reads what consume -o json writes, one object per line:
 {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1767225600000}
 A record keeps its bytes and its partition. An edited keyJson or valueJson is encoded with the record's schema.
@@ -37,7 +32,17 @@ A changed key, or a topic with another number of partitions, needs --partitioner
 
 The partitioners are librdkafka's. murmur2_random is the default here and in Java, consistent_random in librdkafka,
 and fnv1a_random in Sarama. This deletes a key that librdkafka has written to a compacted topic:
-  barnabas produce users --key alice --tombstone '' --partitioner consistent_random`,
+  barnabas produce users --key alice --tombstone '' --partitioner consistent_random`
+
+func produceCommand() *command {
+	schemas := &schemaEncoder{}
+	o := recordio.ProduceOptions{Partition: -1, TimestampMs: -1, Acks: "all"}
+	var headers []string
+	var quiet bool
+	var partitioner string
+	return &command{
+		name: "produce", args: "TOPIC [VALUE...]", maxArgs: -1, summary: "write records from standard input or from arguments",
+		detail:   produceDetail,
 		complete: []string{"topic", ""},
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&o.Topic, "topic", 't', "TOPIC", "the topic, in place of the argument, as in kcat")
@@ -96,13 +101,15 @@ and fnv1a_random in Sarama. This deletes a key that librdkafka has written to a 
 			if err := schemas.fetchSchemas(e, o.Topic, o.JSON); err != nil {
 				return err
 			}
+			if o.JSON || schemas.keys != nil || schemas.values != nil || schemas.file != nil {
+				o.NewEncoder = schemas.clone
+			}
 			var in io.Reader = e.Stdin
 			switch {
 			case len(args) > 0 && o.File != "":
 				return cmdline.Usagef("give either values as arguments or --file, not both")
 			case len(args) > 0:
-				in = strings.NewReader(strings.Join(args, "\x00") + "\x00") // separated by zero bytes, because a value may contain newlines
-				o.ZeroEnds = true
+				o.Values = args
 			case o.File != "":
 				file, err := os.Open(o.File)
 				if err != nil {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -9,12 +8,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
-	"encoding/json/jsontext"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
@@ -50,6 +50,7 @@ type schemaEncoder struct {
 
 	keys, values *serde.Codec // nil without these flags
 	file         *serde.ProtoFile
+	registry     func() (*sr.Client, error)
 	schemas      *serde.Schemas // nil until a decoded line needs it
 
 	unavailable map[serde.Name]bool // schemas that the target's registry lacks, or has failed to send
@@ -64,7 +65,7 @@ func (w *schemaEncoder) addFlags(f *cmdline.FlagSet) {
 
 // fetchSchemas reads the schemas that the flags name.
 func (w *schemaEncoder) fetchSchemas(e *env, topic string, isJSON bool) (err error) {
-	w.e, w.unavailable = e, map[serde.Name]bool{}
+	w.e, w.registry = e, sync.OnceValues(func() (*sr.Client, error) { return e.registryClient(w.url) })
 	usesRegistry := w.valueSchema != "" || w.keySchema != ""
 	hasIdleMessage := w.proto.message != "" && w.valueSchema == "" && w.proto.file == ""
 	switch {
@@ -98,6 +99,13 @@ func (w *schemaEncoder) fetchSchemas(e *env, topic string, isJSON bool) (err err
 	})
 }
 
+// clone returns an encoder for one goroutine.
+func (w *schemaEncoder) clone() recordio.Encoder {
+	own := *w
+	own.keys, own.values, own.unavailable = w.keys.Clone(), w.values.Clone(), map[serde.Name]bool{}
+	return &own
+}
+
 // linePart is the key or the value of an input line.
 type linePart struct {
 	serde.Part
@@ -128,9 +136,6 @@ func (p *linePart) isTextAdded() bool {
 
 // Encode implements [recordio.Encoder].
 func (w *schemaEncoder) Encode(r *kgo.Record, j *records.JSON, line []byte) (err error) {
-	if j.Offset != nil && !isUnambiguous(j, line) {
-		return errors.New("the consumed record has a field twice, or a text that is not UTF-8")
-	}
 	r.Key, err = w.encodePart(r, line, linePart{Part: serde.KeyOf(r), name: "key", header: serde.KeyHeader, text: j.KeyJSON,
 		checksum: j.KeyChecksum, isBase64: j.KeyEncoding != "", isConsumed: j.Offset != nil,
 		named: serde.Name{ID: j.KeySchema, GUID: j.KeySchemaGUID}, codec: w.keys})
@@ -141,7 +146,7 @@ func (w *schemaEncoder) Encode(r *kgo.Record, j *records.JSON, line []byte) (err
 	if isUndecoded && r.Value == nil && !hasField(line, "value") {
 		return errors.New(`the consumed record has lost its value; a tombstone needs "value":null`)
 	}
-	if isUndecoded && w.values == nil && !json.Valid(r.Value) {
+	if isUndecoded && w.values == nil && (w.file == nil || !json.Valid(r.Value)) {
 		return nil // consume has not decoded it, so --proto-file does not apply
 	}
 	r.Value, err = w.encodePart(r, line, linePart{Part: serde.ValueOf(r), name: "value", header: serde.ValueHeader, text: j.ValueJSON,
@@ -151,7 +156,7 @@ func (w *schemaEncoder) Encode(r *kgo.Record, j *records.JSON, line []byte) (err
 }
 
 // encodePart returns the bytes to write. If a line has both bytes and JSON, only the JSON may have been edited, or the bytes
-// replaced by null. [records.JSON.Record] has checked the bytes.
+// replaced by null. [records.LineParser] has checked the bytes.
 func (w *schemaEncoder) encodePart(r *kgo.Record, line []byte, p linePart) ([]byte, error) {
 	switch {
 	case p.text == nil && (p.Data == nil || (p.codec == nil && p.file == nil)):
@@ -211,20 +216,6 @@ func (w *schemaEncoder) hasOtherMeaning(p linePart) bool {
 		return false
 	}
 	return !replay.Matches(converter, p.Part, p.text)
-}
-
-// isUnambiguous reports whether package json has read a line without dropping a field or replacing a character. It copies
-// keyJson and valueJson unchanged, so they do not count.
-func isUnambiguous(j *records.JSON, line []byte) bool {
-	if jsontext.Value(line).IsValid() {
-		return true
-	}
-	for _, text := range []jsontext.Value{jsontext.Value(j.ValueJSON), jsontext.Value(j.KeyJSON)} {
-		if text != nil && !text.IsValid() {
-			line = bytes.Replace(line, text, []byte("0"), 1)
-		}
-	}
-	return jsontext.Value(line).IsValid()
 }
 
 func hasField(line []byte, name string) bool {
@@ -294,7 +285,7 @@ func (w *schemaEncoder) codecOf(field string, name serde.Name) (*serde.Codec, er
 		return nil, fmt.Errorf("%sJson needs --%[1]s-schema%s", field, textIf(field == "value", " or --proto-file"))
 	}
 	if w.schemas == nil {
-		registry, err := w.e.registryClient(w.url)
+		registry, err := w.registry()
 		if err != nil {
 			return nil, err
 		}

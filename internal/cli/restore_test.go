@@ -69,7 +69,8 @@ func TestToolsTakeRecordsAsLargeAsTheTopicDoes(t *testing.T) {
 	from.run(0, "topic", "create", "large", "-c", "max.message.bytes=4000000")
 	from.run(0, "produce", "large", "--file", file)
 	from.run(0, "produce", "compressed", "--file", file, "-z", "gzip")
-	from.expect("1 record had been written before", from.run(1, "produce", "small", "--file", file))
+	from.run(0, "produce", "small", "first")
+	from.expect("line 2: it is too large", from.run(1, "produce", "small", "--file", file))
 	from.run(0, "copy", "large", "compressed", "--to", to.bootstrap)
 	for _, topic := range []string{"large", "compressed"} {
 		if got := to.values(topic); got != lines {

@@ -103,7 +103,13 @@ func TestRejectionCountsAllWrittenLines(t *testing.T) {
 	for n := 1; n <= 60_000; n++ {
 		fmt.Fprintf(&lines, "%d:%0200d\n", n, n)
 	}
-	out := o.run(1, "produce", "t", "-K", ":", "--null", "30000", "-f", writeTemporary(t, "lines", lines.String()))
+	var printed strings.Builder // the lines come through a pipe, because a file would be rejected before its first record
+	code := cli.Run([]string{"produce", "t", "-K", ":", "--null", "30000", "-b", o.bootstrap},
+		cli.Streams{Stdin: strings.NewReader(lines.String()), Stdout: &printed, Stderr: &printed, Getenv: func(string) string { return "" }})
+	out := printed.String()
+	if code != 1 {
+		t.Fatalf("exit code %d: %s", code, out)
+	}
 	o.expect("at line 30000", out)
 	o.expect(fmt.Sprintf(" %d records had been written", len(o.run(0, "consume", "t", "-o", "beginning", "-e", "-f", "x"))), out)
 }

@@ -67,6 +67,15 @@ type Cluster struct {
 	// Registry returns the cluster's schema registry, or nil if there is none. It is called only for records that begin with
 	// a schema id, and may be called several times.
 	Registry func() (*sr.Client, error)
+	// ShowProgress, if not nil, gets a text about the records that have been read or written so far.
+	ShowProgress func(format string, args ...any)
+}
+
+// noteProgress is called for each record, with its number in the topic.
+func (c *Cluster) noteProgress(verb, topic string, count int64) {
+	if count%100 == 0 && c.ShowProgress != nil {
+		c.ShowProgress("%s %d records of %s", verb, count, topic)
+	}
 }
 
 // admin returns the operations on the cluster. It is not closed, because it has only the cluster's client.

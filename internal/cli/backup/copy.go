@@ -104,7 +104,7 @@ func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic
 	p.Lacks = append(p.Lacks, lacksOfGaps(gaps)...)
 	t.Partitions = int32(len(ranges))
 	t.source = p.topicRecordSource(source, ranges, options.Max)
-	if err := t.scanSource(ctx); err != nil {
+	if err := t.scanSource(ctx, source); err != nil {
 		return nil, err
 	}
 	if !options.NoSchemas {

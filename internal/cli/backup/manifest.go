@@ -2,7 +2,7 @@ package backup
 
 import (
 	"bytes"
-	"compress/gzip"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,9 +13,11 @@ import (
 	"os"
 	"time"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 )
 
@@ -25,6 +27,10 @@ const (
 	// manifestVersion is the version of the format. Version 1 had no schemas and no metadata of offsets, and version 2 had no inherited
 	// settings and no lacks. The number 3 is sealedVersion: the encrypted form, which can hold a manifest of any version.
 	manifestVersion = 4
+	// maxManifestBytes is enough for ten million offsets of groups.
+	maxManifestBytes = 2<<30 - 1
+	// maxLineBytes is enough for the largest record, if each of its bytes needs an escape.
+	maxLineBytes = 2<<30 - 1
 )
 
 // Manifest is the content of a backup, except for the records. Its checksums detect damage. They detect forgery only if
@@ -50,7 +56,7 @@ type Topic struct {
 	Settings   map[string]string `json:"settings"` // only those that are set for the topic itself
 	// Inherited has the settings of retention that the topic has from its brokers. It is nil in versions 1 and 2.
 	Inherited map[string]string `json:"inherited,omitempty"`
-	// File names the gzip file with one [savedRecord] on each line. It is empty if the records were not saved.
+	// File names the gzip file with one [records.JSON] on each line. It is empty if the records were not saved.
 	File    string   `json:"file,omitempty"`
 	SHA256  string   `json:"sha256,omitempty"`
 	Records int64    `json:"records"`
@@ -61,7 +67,7 @@ type Topic struct {
 
 func readManifest(dir *os.Root, ring keys.Ring) (*Manifest, error) {
 	m := &Manifest{}
-	content, err := dir.ReadFile(manifestName)
+	content, err := readManifestFile(dir)
 	if err == nil {
 		content, m.cipher, err = openManifest(dir.Name(), content, ring)
 	}
@@ -80,6 +86,19 @@ func readManifest(dir *os.Root, ring keys.Ring) (*Manifest, error) {
 		return nil, &Error{What: dir.Name() + " has no complete backup", Why: err.Error()}
 	}
 	return m, nil
+}
+
+func readManifestFile(dir *os.Root) ([]byte, error) {
+	f, err := dir.Open(manifestName)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // read only
+	content, err := textfile.ReadOpened(f, maxManifestBytes)
+	if err != nil {
+		return nil, err
+	}
+	return textfile.Decode(content, textfile.AsIs)
 }
 
 func (m *Manifest) validate() error {
@@ -121,44 +140,53 @@ func fileRecordSource(dir *os.Root, t Topic, c *keys.Cipher) recordSource {
 		if err != nil {
 			return damaged(err)
 		}
-		decoder := json.NewDecoder(plain)
-		for count := int64(0); ctx.Err() == nil; count++ {
-			r, err := decodeRecord(decoder, t.Partitions)
-			switch {
-			case err == io.EOF && count == t.Records && hex.EncodeToString(sum.Sum(nil)) == t.SHA256: //nolint:errorlint // only a bare io.EOF is the end of the file
-				return nil
-			case err == io.EOF: //nolint:errorlint // only a bare io.EOF is the end of the file
-				return damaged(errors.New(t.File + " has changed since it was written"))
-			case err != nil:
-				return damaged(fmt.Errorf("record %d of %s: %w", count+1, t.File, err))
+		var count int64
+		var eachErr error
+		format := records.LineFormat{End: '\n', MaxBytes: func() int { return maxLineBytes }}
+		err = records.ConvertLines(ctx, plain, format, t.newLineDecoder, func(lines decodedLines) error {
+			for i := range lines.records {
+				if eachErr = each(&lines.records[i]); eachErr != nil {
+					return eachErr
+				}
+				count++
 			}
-			if err := each(r); err != nil {
-				return err
-			}
+			return lines.err
+		})
+		switch {
+		case eachErr != nil || ctx.Err() != nil:
+			return cmp.Or(eachErr, ctx.Err())
+		case err != nil:
+			return damaged(fmt.Errorf("record %d of %s: %w", count+1, t.File, err))
+		case count != t.Records || hex.EncodeToString(sum.Sum(nil)) != t.SHA256:
+			return damaged(errors.New(t.File + " has changed since it was written"))
 		}
-		return ctx.Err()
+		return nil
 	}
 }
 
-// savedRecord is a line in the file of a topic.
-type savedRecord struct {
-	records.JSON
-	Codec uint8 `json:"codec,omitempty"` // as in the attributes of its batch
+// decodedLines are the records of some lines, up to the first line with an error.
+type decodedLines struct {
+	records []kgo.Record
+	err     error
 }
 
-func decodeRecord(decoder *json.Decoder, partitions int32) (*kgo.Record, error) {
-	var line savedRecord
-	if err := decoder.Decode(&line); err != nil {
-		return nil, err
+// newLineDecoder returns a function with which one goroutine decodes lines of the topic's file.
+func (t *Topic) newLineDecoder() func(records.Lines) decodedLines {
+	parser := records.NewLineParser()
+	return func(lines records.Lines) decodedLines {
+		all, count := make([]kgo.Record, lines.Count), 0
+		for _, line := range lines.All() {
+			r := &all[count]
+			j, err := parser.Parse(line, r)
+			if err == nil && (j.Offset == nil || r.Partition < 0 || r.Partition >= t.Partitions) {
+				err = errors.New("it has no valid partition and offset")
+			}
+			if err != nil {
+				return decodedLines{all[:count], err}
+			}
+			r.Offset, r.Attrs = *j.Offset, kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Codec: kgo.CompressionCodecType(j.Codec)})
+			count++
+		}
+		return decodedLines{records: all}
 	}
-	r, err := line.Record()
-	if err != nil {
-		return nil, err
-	}
-	if line.Offset == nil || r.Partition < 0 || r.Partition >= partitions {
-		return nil, errors.New("it has no valid partition and offset")
-	}
-	r.Offset = *line.Offset
-	r.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Codec: kgo.CompressionCodecType(line.Codec)})
-	return r, nil
 }

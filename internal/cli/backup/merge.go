@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -55,7 +56,7 @@ type MergeResult struct {
 // OpenMerge returns the merge of a topic, with what an earlier run has left in dir. ring is nil for files in clear.
 func OpenMerge(cluster *Cluster, dir, topic string, ring keys.Ring) (*Merge, error) {
 	m := &Merge{cluster: cluster, dir: dir, topic: topic, ring: ring}
-	content, err := os.ReadFile(m.path(stateSuffix))
+	content, err := textfile.Read(m.path(stateSuffix), maxManifestBytes, textfile.AsIs)
 	if errors.Is(err, fs.ErrNotExist) {
 		return m, nil
 	}
@@ -230,7 +231,7 @@ func (m *Merge) appendSaved(ctx context.Context, partitioner replay.Partitioner)
 			return each(r)
 		})
 	}
-	if err := t.scanSource(ctx); err != nil {
+	if err := t.scanSource(ctx, m.cluster); err != nil {
 		return result, err
 	}
 	result = MergeResult{Appended: t.summary.records, OnlySaved: m.Saved.Records - t.summary.records}

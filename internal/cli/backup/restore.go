@@ -53,7 +53,7 @@ func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options Res
 		switch {
 		case saved.File != "":
 			t.source = fileRecordSource(dir, saved, m.cipher)
-			if err := t.scanSource(ctx); err != nil {
+			if err := t.scanSource(ctx, target); err != nil {
 				return nil, err
 			}
 		case saved.Name == metadata.SchemasTopic:

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"cmp"
-	"compress/gzip"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -16,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
@@ -180,7 +180,10 @@ func (s *saver) saveRecords(ctx context.Context, t *Topic, c *keys.Cipher, range
 		gaps, err = s.source.readAvailable(ctx, ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
 			t.Records++
 			ids.add(r)
-			return encoder.Encode(savedRecord{JSON: records.NewJSON(r), Codec: r.Attrs.CompressionType()})
+			s.source.noteProgress("saved", t.Name, t.Records)
+			line := records.NewJSON(r)
+			line.Codec = r.Attrs.CompressionType()
+			return encoder.Encode(line)
 		})
 		if err != nil {
 			return err

@@ -57,8 +57,8 @@ type sourceSummary struct {
 	codecs         codecBytes
 }
 
-// scanSource reads all records of the source once.
-func (t *transfer) scanSource(ctx context.Context) error {
+// scanSource reads all records of the source once. c shows the progress.
+func (t *transfer) scanSource(ctx context.Context, c *Cluster) error {
 	s := &t.summary
 	s.byPartition, s.bytes, s.oldestStamped = map[int32]int64{}, map[int32]int64{}, math.MaxInt64
 	return t.source(ctx, func(r *kgo.Record) error {
@@ -67,6 +67,7 @@ func (t *transfer) scanSource(ctx context.Context) error {
 			s.oldest = ms
 		}
 		s.records++
+		c.noteProgress("checked", t.Name, s.records)
 		s.byPartition[r.Partition]++
 		s.batchBytes = max(s.batchBytes, records.BatchBytes(r))
 		s.oldest = min(s.oldest, ms)
@@ -180,7 +181,7 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 		w.contiguousEnd[int32(p)] = base + t.present[int32(p)]
 	}
 	offsets := newOffsetTranslator(t.Offsets)
-	err = t.write(ctx, w, offsets)
+	err = t.write(ctx, target, w, offsets)
 	w.close()
 	report.Records = w.acknowledged
 	if err == nil && w.isInterleaved && t.Name == metadata.SchemasTopic {
@@ -233,8 +234,11 @@ func (t *transfer) baseOffsets(ctx context.Context, target *Cluster) ([]int64, e
 	return make([]int64, t.Partitions), nil
 }
 
-func (t *transfer) write(ctx context.Context, w *writer, offsets *offsetTranslator) error {
+func (t *transfer) write(ctx context.Context, target *Cluster, w *writer, offsets *offsetTranslator) error {
+	var count int64
 	err := t.source(ctx, func(r *kgo.Record) error {
+		count++
+		target.noteProgress("sent", t.Name, count)
 		if offsets.add(r.Partition, r.Offset) < t.present[r.Partition] {
 			return nil
 		}

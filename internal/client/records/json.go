@@ -1,15 +1,12 @@
 package records
 
 import (
-	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"hash/crc32"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -46,6 +43,7 @@ type JSON struct {
 	OriginalKeyChecksum string `json:"originalKeyChecksum,omitempty"`
 
 	Transaction Outcome `json:"transaction,omitempty"`
+	Codec       uint8   `json:"codec,omitempty"` // only in a backup: as in the attributes of the record's batch
 }
 
 // HeaderJSON is a header of a [JSON] record.
@@ -72,24 +70,6 @@ func encodeBytes(b []byte) (text *string, encoding string) {
 	return &s, base64Encoding
 }
 
-// decodeBytes returns the bytes of a field. what and removable name the field and those that protect it, for an error.
-func decodeBytes(text *string, encoding, checksum, what, removable string) (data []byte, err error) {
-	switch {
-	case text == nil:
-		return nil, nil
-	case encoding == "":
-		data = []byte(*text)
-	case encoding == base64Encoding:
-		data, err = base64.StdEncoding.DecodeString(*text)
-	default:
-		return nil, fmt.Errorf("the encoding %q is not base64", encoding)
-	}
-	if checksum != "" && (err != nil || !strings.HasPrefix(checksum, string(appendChecksum(nil, data)))) {
-		return nil, fmt.Errorf("the bytes of %s do not match their checksum: edit the line by field, or remove %s if other bytes are intended", what, removable)
-	}
-	return data, err
-}
-
 // NewJSON describes a record for a file that is not meant to be edited: all UTF-8 is text, and nothing has a checksum.
 func NewJSON(r *kgo.Record) JSON {
 	ms := r.Timestamp.UnixMilli()
@@ -109,29 +89,6 @@ func NewJSON(r *kgo.Record) JSON {
 		out.Headers = append(out.Headers, header)
 	}
 	return out
-}
-
-// Record returns the record to produce. The topic and offset are dropped, and the partition takes effect only if the
-// producer uses manual partitioning.
-func (j *JSON) Record() (*kgo.Record, error) {
-	r := &kgo.Record{}
-	if j.Timestamp != nil {
-		r.Timestamp = time.UnixMilli(*j.Timestamp)
-	}
-	if j.Partition != nil {
-		r.Partition = *j.Partition
-	}
-	var err, err2 error
-	r.Key, err = decodeBytes(j.Key, j.KeyEncoding, j.KeyChecksum, "the key", "keyChecksum and any keyJson")
-	r.Value, err2 = decodeBytes(j.Value, j.ValueEncoding, j.ValueChecksum, "the value", "valueChecksum and any valueJson")
-	err = cmp.Or(err, err2)
-	for _, h := range j.Headers {
-		key, keyErr := decodeBytes(&h.Key, h.KeyEncoding, h.KeyChecksum, "a header's key", "its keyChecksum")
-		value, valueErr := decodeBytes(h.Value, h.Encoding, h.Checksum, "a header", "its checksum")
-		err = cmp.Or(err, keyErr, valueErr)
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(key), Value: value})
-	}
-	return r, err
 }
 
 func appendChecksum(b, data []byte) []byte {

@@ -23,7 +23,7 @@ import (
 
 // outcome collects what has become of the lines of one run of produce.
 type outcome struct {
-	sent int // only the goroutine that reads the lines uses it
+	sent, lastSent int // a count and a line; only the goroutine that sends the records uses them
 
 	mu       sync.Mutex
 	written  int
@@ -76,7 +76,7 @@ func (o *outcome) finish(e *session.Env, topic string, hasTimedOut bool, err err
 			Why: ops.Plural(o.written, "line") + " " + o.writtenLinesLocked()})
 	}
 	if unknown := o.sent - o.written - o.rejected; err != nil && unknown > 0 && o.written > 0 {
-		err = errors.Join(err, &session.Failure{What: fmt.Sprintf("%d more up to line %d may have been written without an acknowledgement", unknown, o.sent)})
+		err = errors.Join(err, &session.Failure{What: fmt.Sprintf("%d more up to line %d may have been written without an acknowledgement", unknown, o.lastSent)})
 	}
 	if errors.Is(err, context.Canceled) && e.Ctx.Err() != nil { // it would hide the others
 		return o.written, errors.Join(append([]error{&session.Failure{What: "interrupted"}}, session.FlattenErrors(err)[1:]...)...)

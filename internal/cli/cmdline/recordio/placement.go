@@ -31,13 +31,15 @@ type placer struct {
 	settings  map[string]map[string]string // by topic; see settingsOf
 	retention func() time.Duration
 
+	maxRecordBytes func() int // any goroutine may call it
+
 	warnedOfTombstone, warnedOfAge, warnedOfAttempts bool
 }
 
 func newPlacer(e *session.Env, o *ProduceOptions, client *kgo.Client) *placer {
 	p := &placer{e: e, o: o, client: client, counts: map[string]int32{}, settings: map[string]map[string]string{}}
 	p.target = replay.Target{Topic: o.Topic, Choice: o.Choice, Default: o.Partitioner, Origins: o.Origins, CountOf: p.countOf}
-	p.retention = sync.OnceValue(p.readRetention)
+	p.retention, p.maxRecordBytes = sync.OnceValue(p.readRetention), sync.OnceValue(p.readMaxRecordBytes)
 	return p
 }
 
@@ -105,19 +107,27 @@ func (p *placer) settingsOf(topic string) (map[string]string, error) {
 	if settings, isRead := p.settings[topic]; isRead {
 		return settings, nil
 	}
+	settings, err := p.readSettings(topic)
+	if err == nil {
+		p.settings[topic] = settings
+	}
+	return settings, err
+}
+
+func (p *placer) readSettings(topic string) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(p.e.Ctx, p.e.Timeout)
 	defer cancel()
 	described, err := kadm.NewClient(p.client).DescribeTopicConfigs(ctx, topic)
 	if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return nil, session.WrapFailure(err, "cannot read the settings of %s", topic)
 	}
-	p.settings[topic] = map[string]string{}
+	settings := map[string]string{}
 	for _, d := range described {
 		for _, c := range d.Configs {
-			p.settings[topic][c.Key] = c.MaybeValue()
+			settings[c.Key] = c.MaybeValue()
 		}
 	}
-	return p.settings[topic], nil
+	return settings, nil
 }
 
 func (p *placer) warnOfAge(timestamp time.Time) {

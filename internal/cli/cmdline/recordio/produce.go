@@ -1,8 +1,6 @@
 package recordio
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -40,8 +38,8 @@ type ProduceOptions struct {
 	File         string
 	Repeatable   bool // disables idempotence, so a retry may write a record twice
 	TimestampMs  int64
-	ZeroEnds     bool    // records end with a zero byte instead of a newline
-	Schemas      Encoder // encodes keys and values; required without ParseLine
+	Values       []string       // if not nil, these are the lines, in place of the input
+	NewEncoder   func() Encoder // is called for each goroutine that converts lines; nil if no line can need a schema
 
 	Partitioner replay.Partitioner // for records that name no partition
 	Choice      replay.Partitioner // the partitioner, if the command line names it: it then overrides the partitions of JSON lines
@@ -67,8 +65,8 @@ func (o *ProduceOptions) ClientOptions(timeout time.Duration) ([]kgo.Opt, error)
 		kgo.DefaultProduceTopic(o.Topic),
 		kgo.AllowAutoTopicCreation(), // the broker decides whether to create the topic, as with Kafka's producer
 		kgo.UnknownTopicRetries(unknownTopicRetries),
-		// Lingering is not needed: records that arrive while a request is in flight are batched into the next request.
-		kgo.ProducerLinger(0),
+		// Without lingering, a fast broker gets a request for every few records, which costs both sides more than the records do.
+		kgo.ProducerLinger(5 * time.Millisecond),
 	}
 	if !o.hasTimestamps() {
 		opts = append(opts, kgo.RecordDeliveryTimeout(max(timeout, time.Second))) // the library's minimum is one second
@@ -94,87 +92,8 @@ func (o *ProduceOptions) ClientOptions(timeout time.Duration) ([]kgo.Opt, error)
 // record's timestamp, so with that timeout set it would drop old records immediately.
 func (o *ProduceOptions) hasTimestamps() bool { return o.JSON || o.TimestampMs >= 0 }
 
-// lineToRecord converts one input line to a record.
-func (o *ProduceOptions) lineToRecord(line []byte, p *placer) (*kgo.Record, error) {
-	if o.ParseLine != nil {
-		return o.ParseLine(line)
-	}
-	r, from := &kgo.Record{}, replay.Source{Partition: replay.AnyPartition}
-	var j records.JSON
-	switch {
-	case o.JSON && !bytes.HasPrefix(bytes.TrimSpace(line), []byte("{")):
-		return nil, errors.New("it is not a JSON object")
-	case o.JSON:
-		if err := cmdline.DecodeJSON(line, &j); err != nil {
-			return nil, err
-		}
-		var err error
-		if r, err = j.Record(); err != nil {
-			return nil, err
-		}
-		if err := o.checkOutcome(j.Transaction); err != nil {
-			return nil, err
-		}
-		from.Topic, from.PartitionCount = j.Topic, j.PartitionCount
-		if j.Partition != nil {
-			from.Partition = *j.Partition
-		}
-	case o.KeySeparator != "":
-		key, value, ok := bytes.Cut(line, []byte(o.KeySeparator))
-		if !ok && o.HasKey {
-			r.Value = o.nilIfNullMarker(line)
-			break
-		} else if !ok {
-			return nil, fmt.Errorf("the line does not contain the key separator %q", o.KeySeparator)
-		}
-		r.Key, r.Value = o.nilIfNullMarker(key), o.nilIfNullMarker(value)
-	default:
-		r.Value = o.nilIfNullMarker(line)
-	}
-	hasOwnKey := o.KeySeparator != "" && r.Key != nil
-	if o.HasKey && !hasOwnKey {
-		r.Key, j.KeyJSON = []byte(o.Key), nil
-	}
-	if o.TimestampMs >= 0 {
-		r.Timestamp = time.UnixMilli(o.TimestampMs)
-	}
-	for _, h := range o.Headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
-	}
-	if err := o.Schemas.Encode(r, &j, line); err != nil {
-		return nil, err
-	}
-	from.HasNewKey = j.IsNewKey(r.Key)
-	return r, p.place(r, from)
-}
-
-var errAborted = errors.New("its transaction was aborted")
-
-// checkOutcome returns errAborted for a line that is left out. To leave out one with an unknown outcome could lose a committed record.
-func (o *ProduceOptions) checkOutcome(outcome records.Outcome) error {
-	switch {
-	case outcome == records.Committed || o.Uncommitted:
-		return nil
-	case outcome == records.Aborted:
-		return errAborted
-	}
-	return errors.New("the outcome of its transaction is not known: consume with --read-committed, or add --uncommitted")
-}
-
-func (o *ProduceOptions) nilIfNullMarker(b []byte) []byte {
-	if o.Null != "" && string(b) == o.Null {
-		return nil
-	}
-	if o.EmptyIsNull && len(b) == 0 {
-		return nil
-	}
-	if b == nil {
-		return []byte{}
-	}
-	return b
-}
-
-// Produce reads records from the reader, produces them, and returns how many were acknowledged.
+// Produce reads records from the reader, produces them, and returns how many were acknowledged. If the reader is a regular file, or the
+// lines are arguments, nothing is written unless all lines can be used.
 func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*kgo.Record)) (int, error) {
 	opts, err := o.ClientOptions(e.Timeout)
 	if err != nil {
@@ -206,86 +125,109 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 	defer stop()
 	places := newPlacer(e, &o, cl)
 	wasMissing := o.ReportsCreation && places.isMissing()
-	lines := bufio.NewReaderSize(readUntilDone(ctx, in), 64<<10)
-	end := byte('\n')
-	if o.ZeroEnds {
-		end = 0
-	}
-	var readErr error
-	aborted := 0
-	for n := 1; ctx.Err() == nil; n++ {
-		line, err := lines.ReadBytes(end)
-		if ctx.Err() != nil {
-			break // the line may be incomplete
-		}
-		if len(line) == 0 && err != nil {
-			if !errors.Is(err, io.EOF) {
-				readErr = &session.Failure{What: "cannot read the records", Cause: err}
-			}
-			break
-		}
-		r, err := o.lineToRecord(bytes.TrimSuffix(line, []byte{end}), places)
-		if errors.Is(err, errAborted) {
-			aborted++
-			continue
-		}
-		if err != nil {
-			readErr = lineFailure(n, err)
-			break
-		}
-		if n == 1 && o.BeforeFirst != nil {
-			if err := o.BeforeFirst(); err != nil {
-				return 0, err
-			}
-		}
-		result.sent++
-		promise := func(r *kgo.Record, err error) {
-			result.mu.Lock()
-			defer result.mu.Unlock()
-			result.addLocked(n, r, err)
-			if err != nil {
-				stop()
-				return
-			}
-			acknowledged(r)
-		}
-		if o.Sync || records.BatchBytes(r) > cmp.Or(o.BatchBytes, records.DefaultBatchBytes) {
-			promise(r, single.produce(ctx, r))
-			continue
-		}
-		if !o.hasTimestamps() {
-			cl.Produce(delivering, r, promise)
-			continue
-		}
-		limited, cancel := context.WithTimeout(delivering, max(e.Timeout, time.Second))
-		cl.Produce(limited, r, func(r *kgo.Record, err error) {
-			cancel()
-			promise(r, err)
-		})
-	}
+	defer e.EndProgress()
+	s := &sender{places: places, single: &single, result: result, delivering: delivering, stop: stop, acknowledged: acknowledged}
+	readErr := s.sendInput(ctx, o.newInput(in))
 	flushErr := cl.Flush(delivering)
 	if wasMissing && (result.count() > 0 || places.target.PartitionCount > 0) {
 		fmt.Fprintf(e.Stderr, "barnabas: created the topic %s, which did not exist\n", o.Topic)
 	}
-	if aborted > 0 {
-		fmt.Fprintf(e.Stderr, "barnabas: warning: left out %s of aborted transactions; --uncommitted writes them\n", ops.FormatCount(aborted, "record"))
+	if s.aborted > 0 {
+		fmt.Fprintf(e.Stderr, "barnabas: warning: left out %s of aborted transactions; --uncommitted writes them\n", ops.FormatCount(s.aborted, "record"))
 	}
 	return result.finish(e, o.Topic, errors.Is(context.Cause(delivering), errNoAcknowledgement), cmp.Or(readErr, flushErr))
 }
 
-// lineFailure names the line that has caused an error. A failed request is not the fault of the line.
-func lineFailure(line int, err error) error {
-	if f, ok := errors.AsType[*session.Failure](err); ok && f.RequestErr != nil {
-		return err
+// sender gives the records of one run of produce to the clients.
+type sender struct {
+	places       *placer
+	single       *singleProducer
+	result       *outcome
+	delivering   context.Context // of the records
+	stop         func()          // ends the input
+	acknowledged func(*kgo.Record)
+
+	aborted int // the lines that were left out
+
+	limited context.Context // see recordContext
+	renewAt time.Time
+}
+
+// sendInput returns what has ended the input early. An interrupt is the usual end of a pipe, but it leaves a file incomplete.
+func (s *sender) sendInput(ctx context.Context, in input) (err error) {
+	lines, total := in.first, ""
+	if in.again != nil {
+		var count int
+		if count, err = s.places.checkAll(ctx, in.first); err == nil {
+			lines, err = in.again()
+		}
+		total = fmt.Sprint(" of ", count)
 	}
-	f := &session.Failure{What: fmt.Sprintf("cannot use line %d", line), Cause: err}
-	if errors.Is(err, replay.ErrNeedsChoice) {
-		f.Advice = "--partitioner murmur2_random goes by the key as Java's client does, consistent_random as librdkafka does, and keep keeps the numbers."
+	if err == nil {
+		err = s.places.forEachLine(ctx, lines, true, func(lines []inputLine) error {
+			if len(lines) > 1 || total != "" { // a user who types the lines must not be interrupted
+				s.places.e.ShowProgress("wrote %d%s records", s.result.count(), total)
+			}
+			return s.send(ctx, lines)
+		})
 	}
-	if errors.Is(err, replay.ErrForeignLetter) {
-		f.Advice = "Leave out the dead letters of that topic. If they belong in this one, add --origin with that topic's name."
+	if in.again == nil && ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return nil
 	}
-	return f
+	return err
+}
+
+func (s *sender) send(ctx context.Context, lines []inputLine) error {
+	o, recordContext := s.places.o, s.recordContext()
+	for i := 0; i < len(lines) && ctx.Err() == nil; i++ {
+		r, n := &lines[i].record, lines[i].number
+		if err := s.places.accept(&lines[i]); errors.Is(err, errAborted) {
+			s.aborted++
+			continue
+		} else if err != nil {
+			return err
+		}
+		if s.result.sent == 0 && o.BeforeFirst != nil {
+			if err := o.BeforeFirst(); err != nil {
+				return err
+			}
+		}
+		s.result.sent, s.result.lastSent = s.result.sent+1, n
+		promise := func(r *kgo.Record, err error) { s.finish(n, r, err) }
+		if o.Sync || records.BatchBytes(r) > cmp.Or(o.BatchBytes, records.DefaultBatchBytes) {
+			promise(r, s.single.produce(ctx, r))
+			recordContext = s.recordContext()
+			continue
+		}
+		s.single.batching.Produce(recordContext, r, promise)
+	}
+	return ctx.Err()
+}
+
+// recordContext returns the context for the next records. Those with timestamps of their own get their time limit from it; see
+// hasTimestamps. The records of a moment share one context, because a timer for each would cost more than the record.
+func (s *sender) recordContext() context.Context {
+	const moment = 100 * time.Millisecond
+	if !s.places.o.hasTimestamps() {
+		return s.delivering
+	}
+	if now := time.Now(); now.After(s.renewAt) {
+		limited, cancel := context.WithTimeout(s.delivering, max(s.places.e.Timeout, time.Second)+moment)
+		context.AfterFunc(limited, cancel) // it ends by its limit, or with the run
+		s.limited, s.renewAt = limited, now.Add(moment)
+	}
+	return s.limited
+}
+
+func (s *sender) finish(line int, r *kgo.Record, err error) {
+	s.result.mu.Lock()
+	defer s.result.mu.Unlock()
+	s.result.addLocked(line, r, err)
+	if err != nil {
+		s.stop()
+		return
+	}
+	s.acknowledged(r)
 }
 
 // singleProducer writes records one at a time, such as those that are too large for the batches of another client. Each is a
@@ -327,10 +269,4 @@ func Ping(e *session.Env, cl *kgo.Client) error {
 	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
 	defer cancel()
 	return cl.Ping(ctx)
-}
-
-// Encoder encodes keys and values with their schemas.
-type Encoder interface {
-	// Encode gives the record its final key and value. j is the parsed line with --json, and otherwise empty.
-	Encode(r *kgo.Record, j *records.JSON, line []byte) error
 }

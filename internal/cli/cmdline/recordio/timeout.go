@@ -3,7 +3,6 @@ package recordio
 import (
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -51,18 +50,6 @@ func produceAndWait(ctx context.Context, cl *kgo.Client, r *kgo.Record) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// readUntilDone returns a reader of in that fails when ctx ends. A read of a terminal or a pipe cannot be interrupted, so its
-// goroutine stays until that read returns.
-func readUntilDone(ctx context.Context, in io.Reader) io.Reader {
-	r, w := io.Pipe()
-	context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
-	go func() {
-		_, err := io.Copy(w, in)
-		w.CloseWithError(err)
-	}()
-	return r
 }
 
 // connect creates the consumer's client. The function that it returns closes the client, and waits at most --timeout for it

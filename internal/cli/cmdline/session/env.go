@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/profile"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -75,6 +76,8 @@ type Env struct {
 
 	Config *clientconf.Client // the connection settings; nil until ClientConfig has loaded them
 	lines  *bufio.Reader      // reads the replies to prompts from stdin
+
+	progress *progressLine // nil unless Stderr is a terminal
 }
 
 // Streams connect a command to its process: the standard streams and the environment variables.
@@ -90,7 +93,8 @@ type Streams struct {
 
 // NewEnv returns an Env for the streams, with no flags set.
 func NewEnv(s Streams) *Env {
-	return &Env{Ctx: cmp.Or(s.Context, context.Background()), Stdin: s.Stdin, Stdout: escapeIfTerminal(s.Stdout), Stderr: escapeIfTerminal(s.Stderr),
+	stdout, stderr := escapeIfTerminal(s.Stdout), escapeIfTerminal(s.Stderr)
+	return &Env{Ctx: cmp.Or(s.Context, context.Background()), Stdin: s.Stdin, Stdout: stdout, Stderr: stderr, progress: attachProgress(stdout, stderr),
 		Getenv: s.Getenv, Network: s.Network, ignoresSignals: s.Context != nil}
 }
 
@@ -115,13 +119,9 @@ func (e *Env) ReadLine() string {
 
 // ReadProperties reads a properties file. If a key appears twice, the last value wins.
 func ReadProperties(path string) (map[string]string, error) {
-	data, err := os.ReadFile(path)
+	props, err := properties.Read(path)
 	if err != nil {
 		return nil, &Failure{What: "cannot read the file", Cause: err}
-	}
-	props, err := config.ParseProperties(data)
-	if err != nil {
-		return nil, &Failure{What: "cannot use " + path, Cause: err}
 	}
 	values := map[string]string{}
 	for _, p := range props {

@@ -18,6 +18,8 @@ type terminal struct {
 	file *os.File
 	mu   sync.Mutex
 	held []byte // the beginning of a character whose rest may come with the next write
+
+	progress *progressLine // may be nil
 }
 
 // escapeIfTerminal returns a writer that escapes control characters if w is a terminal, and otherwise w.
@@ -40,6 +42,7 @@ func TerminalOf(w io.Writer) *os.File {
 func (t *terminal) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.progress.erase()
 	var escaped []byte
 	escaped, t.held = escapeForTerminal(append(t.held, p...))
 	if _, err := t.file.Write(escaped); err != nil {

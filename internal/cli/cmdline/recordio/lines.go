@@ -1,0 +1,222 @@
+package recordio
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/barnabas-broker/barnabas/internal/client/replay"
+)
+
+// Encoder encodes keys and values with their schemas.
+type Encoder interface {
+	// Encode gives the record its final key and value. j is the parsed line with --json, and otherwise empty.
+	Encode(r *kgo.Record, j *records.JSON, line []byte) error
+}
+
+// inputLine is a line of the input, as a record whose partition is still to be chosen.
+type inputLine struct {
+	number int
+	record kgo.Record
+	from   replay.Source
+	err    error // why the line has no record
+}
+
+// lineConverter turns lines into records, in one goroutine.
+type lineConverter struct {
+	o       *ProduceOptions
+	encoder Encoder // nil if no line can need a schema
+	parser  *records.LineParser
+	empty   records.JSON
+	spent   chan []inputLine // slices that may be used again
+}
+
+func (c *lineConverter) convertAll(lines records.Lines) (all []inputLine) {
+	select {
+	case all = <-c.spent:
+	default:
+	}
+	if cap(all) < lines.Count {
+		all = make([]inputLine, 0, lines.Count+lines.Count/16)
+	}
+	all = all[:0]
+	for number, text := range lines.All() {
+		all = append(all, inputLine{number: number, from: replay.Source{Partition: replay.AnyPartition}})
+		line := &all[len(all)-1]
+		line.err = c.convert(line, text)
+		// Editors leave blank lines. Without a key separator or a schema they are records, because a value may be empty.
+		if line.err != nil && c.o.readsText() && len(bytes.TrimSpace(text)) == 0 {
+			all = all[:len(all)-1]
+		}
+	}
+	return all
+}
+
+// convert fills in a line. text includes the end of the line.
+func (c *lineConverter) convert(line *inputLine, text []byte) error {
+	o, r, j := c.o, &line.record, &c.empty
+	text, hasEnd := bytes.CutSuffix(text, []byte{o.lineEnd()})
+	if hasEnd && o.readsText() {
+		text = bytes.TrimSuffix(text, []byte("\r"))
+	}
+	switch {
+	case o.ParseLine != nil:
+		parsed, err := o.ParseLine(text)
+		if err == nil {
+			*r = *parsed
+		}
+		return err
+	case o.JSON:
+		var err error
+		if j, err = c.parser.Parse(text, r); err != nil {
+			return err
+		}
+		if err := o.checkOutcome(j.Transaction); err != nil {
+			return err
+		}
+		line.from.Topic, line.from.PartitionCount = j.Topic, j.PartitionCount
+		if j.Partition != nil {
+			line.from.Partition = *j.Partition
+		}
+	case o.KeySeparator != "":
+		key, value, ok := bytes.Cut(text, []byte(o.KeySeparator))
+		if !ok && o.HasKey {
+			r.Value = o.nilIfNullMarker(text)
+			break
+		} else if !ok {
+			return fmt.Errorf("the line does not contain the key separator %q", o.KeySeparator)
+		}
+		r.Key, r.Value = o.nilIfNullMarker(key), o.nilIfNullMarker(value)
+	default:
+		r.Value = o.nilIfNullMarker(text)
+	}
+	hasOwnKey := o.KeySeparator != "" && r.Key != nil
+	if o.HasKey && !hasOwnKey {
+		r.Key, j.KeyJSON = []byte(o.Key), nil
+	}
+	if o.TimestampMs >= 0 {
+		r.Timestamp = time.UnixMilli(o.TimestampMs)
+	}
+	for _, h := range o.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+	}
+	if c.encoder != nil {
+		if err := c.encoder.Encode(r, j, text); err != nil {
+			return err
+		}
+	}
+	line.from.HasNewKey = j.IsNewKey(r.Key)
+	return nil
+}
+
+var errAborted = errors.New("its transaction was aborted")
+
+// checkOutcome returns errAborted for a line that is left out. To leave out one with an unknown outcome could lose a committed record.
+func (o *ProduceOptions) checkOutcome(outcome records.Outcome) error {
+	switch {
+	case outcome == records.Committed || o.Uncommitted:
+		return nil
+	case outcome == records.Aborted:
+		return errAborted
+	}
+	return errors.New("the outcome of its transaction is not known: consume with --read-committed, or add --uncommitted")
+}
+
+func (o *ProduceOptions) nilIfNullMarker(b []byte) []byte {
+	if (o.Null != "" && string(b) == o.Null) || (o.EmptyIsNull && len(b) == 0) {
+		return nil
+	}
+	return b
+}
+
+// readsText reports whether the input is a text as people save it. Arguments are taken as they are, and Kafka's tools have their own rules.
+func (o *ProduceOptions) readsText() bool { return o.Values == nil && o.ParseLine == nil }
+
+// lineEnd is a zero byte for arguments, because these may contain newlines.
+func (o *ProduceOptions) lineEnd() byte {
+	if o.Values != nil {
+		return 0
+	}
+	return '\n'
+}
+
+// input is the source of the lines.
+type input struct {
+	first io.Reader
+	again func() (io.Reader, error) // returns the bytes that first has had; nil for a pipe or a terminal
+}
+
+func (o *ProduceOptions) newInput(in io.Reader) input {
+	if o.Values != nil {
+		text := strings.Join(o.Values, "\x00") + "\x00"
+		return input{strings.NewReader(text), func() (io.Reader, error) { return strings.NewReader(text), nil }}
+	}
+	file, isFile := in.(*os.File)
+	if !isFile || o.ParseLine != nil {
+		return input{first: in}
+	}
+	info, err := file.Stat()
+	start, seekErr := file.Seek(0, io.SeekCurrent) // another program may have read the beginning of standard input
+	if err != nil || seekErr != nil || !info.Mode().IsRegular() {
+		return input{first: in}
+	}
+	return input{file, func() (io.Reader, error) {
+		end, err := file.Seek(0, io.SeekCurrent) // lines that are appended later have not been checked
+		return io.NewSectionReader(file, start, end-start), err
+	}}
+}
+
+// forEachLine converts the lines of a stream, and passes them to use, several at a time. Unless it keepsRecords, their memory is reused.
+func (p *placer) forEachLine(ctx context.Context, in io.Reader, keepsRecords bool, use func([]inputLine) error) error {
+	if p.o.readsText() {
+		in = textfile.NewReader(in)
+	}
+	spent := make(chan []inputLine, 16)
+	newConverter := func() func(records.Lines) []inputLine {
+		c := &lineConverter{o: p.o, parser: records.NewLineParser(), spent: spent}
+		if p.o.NewEncoder != nil {
+			c.encoder = p.o.NewEncoder()
+		}
+		return c.convertAll
+	}
+	var useErr error
+	err := records.ConvertLines(ctx, in, records.LineFormat{End: p.o.lineEnd(), MaxBytes: p.maxLineBytes}, newConverter, func(lines []inputLine) error {
+		useErr = use(lines)
+		if !keepsRecords && len(spent) < cap(spent) {
+			spent <- lines
+		}
+		return useErr
+	})
+	if long, ok := errors.AsType[*records.LongLineError](err); ok {
+		return lineFailure(long.Line, p.tooLarge())
+	}
+	if err != nil && useErr == nil && ctx.Err() == nil {
+		return &session.Failure{What: "cannot read the records", Cause: err}
+	}
+	return err
+}
+
+// lineFailure names the line that has caused an error. A failed request is not the fault of the line.
+func lineFailure(line int, err error) error {
+	if f, ok := errors.AsType[*session.Failure](err); ok && f.RequestErr != nil {
+		return err
+	}
+	f := &session.Failure{What: fmt.Sprintf("cannot use line %d", line), Cause: err}
+	if errors.Is(err, replay.ErrNeedsChoice) {
+		f.Advice = "--partitioner murmur2_random goes by the key as Java's client does, consistent_random as librdkafka does, and keep keeps the numbers."
+	}
+	if errors.Is(err, replay.ErrForeignLetter) {
+		f.Advice = "Leave out the dead letters of that topic. If they belong in this one, add --origin with that topic's name."
+	}
+	return f
+}
