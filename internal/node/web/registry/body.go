@@ -2,7 +2,6 @@ package registry
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"io"
@@ -10,9 +9,11 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
-	"unicode/utf16"
+	"unicode/utf8"
 
 	"encoding/json/jsontext"
+
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 )
 
 const (
@@ -37,32 +38,17 @@ func (c *apiRequest) readBody(v any) (fields map[string]json.RawMessage, err err
 	if err != nil {
 		return nil, err
 	}
-	if data = toUTF8(data); hasTooManyFields(data) {
+	// Programs on Windows send files with a byte order mark, which Confluent's registry accepts.
+	if data, err = textfile.Decode(data, textfile.AsIs); err != nil || !utf8.Valid(data) {
+		return nil, errorf(codeUnprocessable, "The request's body is not UTF-8")
+	}
+	if hasTooManyFields(data) {
 		return nil, errorf(codeUnprocessable, "The request's body has more than %d fields", maxFields)
 	}
 	if err := json.Unmarshal(data, &fields); err != nil || fields == nil {
 		return nil, errorf(codeUnprocessable, "The request's body is not a JSON object")
 	}
 	return fields, decodeFields(fields, reflect.ValueOf(v).Elem(), "")
-}
-
-// toUTF8 removes a byte order mark, and converts a text that the mark shows to be UTF-16, as Confluent's registry does. Programs
-// on Windows write such files.
-func toUTF8(data []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case len(data)%2 == 0 && bytes.HasPrefix(data, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case len(data)%2 == 0 && bytes.HasPrefix(data, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return bytes.TrimPrefix(data, []byte("\ufeff"))
-	}
-	units := make([]uint16, len(data)/2-1)
-	for i := range units {
-		units[i] = order.Uint16(data[2+2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
 }
 
 // hasTooManyFields reports whether a JSON object has more than maxFields members. It keeps none of them in memory.

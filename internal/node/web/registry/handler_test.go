@@ -18,17 +18,3 @@ func TestResponseHasATypeThatTheClientAccepts(t *testing.T) {
 		}
 	}
 }
-
-func TestBodyWithAByteOrderMarkIsConverted(t *testing.T) {
-	for body, want := range map[string]string{
-		"\xef\xbb\xbf{}":           "{}",
-		"\xff\xfe{\x00\xe9\x00":    "{é",
-		"\xfe\xff\xd8\x3d\xde\x00": "\U0001f600",
-		"\xff\xfe":                 "",
-		"\xff\xfe{":                "\xff\xfe{", // not UTF-16, and not JSON either
-	} {
-		if got := toUTF8([]byte(body)); string(got) != want {
-			t.Errorf("%q: got %q, want %q", body, got, want)
-		}
-	}
-}

@@ -54,6 +54,27 @@ func CheckInAdvance(level string, next document.Source, earlier []document.Sourc
 	return nil, nil
 }
 
+// CheckHistory reports for each version of a subject whether a transitive level would reject it after the earlier ones.
+func CheckHistory(level string, versions []document.Source) ([]bool, error) {
+	parsed, isRejected := make([]parsedSchema, len(versions)), make([]bool, len(versions))
+	for i, v := range versions {
+		var err error
+		if parsed[i], err = parse(document.Stored(), v.Type, v.Text, v.Imports); err != nil {
+			return nil, err
+		}
+		for j := 0; j < i && !isRejected[i]; j++ {
+			var problems []string
+			if versions[j].Type == v.Type {
+				if problems, err = Level(level).incompatibilities(parsed[i], parsed[j]); err != nil {
+					return nil, err
+				}
+			}
+			isRejected[i] = versions[j].Type != v.Type || len(problems) > 0
+		}
+	}
+	return isRejected, nil
+}
+
 // incompatibilities returns the reasons why the schema next is incompatible with an earlier schema at this level.
 func (l Level) incompatibilities(next, earlier parsedSchema) (all []string, err error) {
 	defer fault.Recover(&err)

@@ -555,6 +555,9 @@ func TestPathsAndModes(t *testing.T) {
 		response           string // the beginning
 	}{
 		{"POST", "//subjects/t-value/versions", `{"schema":"\"int\""}`, 200, `{"id":1}`}, // the address of the registry ends with a slash
+		{"POST", "/subjects/t-value", "\xef\xbb\xbf" + `{"schema":"\"int\""}`, 200, `{`},
+		{"POST", "/subjects/t-value", "\xff\xfe" + strings.Join(strings.Split(`{"schema":"\"int\""}`, ""), "\x00") + "\x00", 200, `{`},
+		{"POST", "/subjects/t-value/versions", `{"schema":"{\"type\":\"int\",\"doc\":\"` + "\xe4" + `\"}"}`, 422, `{`},
 		{"GET", "/subjects/t-value/versions/", "", 200, `[1]`},
 		{"GET", "/subjects/t-value/versions/1?name=shop.Money", "", 200, `{`},
 		{"POST", "/subjects/t-value%2F/versions", `{"schema":"\"long\""}`, 200, `{"id":2}`},

@@ -2,10 +2,10 @@ package rest
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -85,21 +85,7 @@ func (c *apiRequest) produce() (any, error) {
 		return nil, err
 	}
 	defer done()
-	results := make([]produceResult, len(records))
-	var waiting sync.WaitGroup
-	waiting.Add(len(records))
-	for i := range records {
-		client.Produce(c.Context(), &records[i], func(r *kgo.Record, err error) {
-			defer waiting.Done()
-			if err != nil {
-				e := produceError(err)
-				results[i] = produceResult{Code: &e.Code, Error: &e.Message}
-				return
-			}
-			results[i] = produceResult{Partition: &r.Partition, Offset: &r.Offset}
-		})
-	}
-	waiting.Wait()
+	results := produceAll(c.Context(), client, records)
 	if first := results[0]; first.Code != nil && (*first.Code == codeTopicNotFound || *first.Code == codeForbidden) {
 		return nil, errorf(*first.Code, "%s", *first.Error) // these errors apply to all records
 	}
@@ -108,6 +94,29 @@ func (c *apiRequest) produce() (any, error) {
 		ValueSchema *int            `json:"value_schema_id"`
 		Offsets     []produceResult `json:"offsets"`
 	}{keys.schemaID(), values.schemaID(), results}, nil
+}
+
+// produceAll returns the results in the order of the records.
+func produceAll(ctx context.Context, client *kgo.Client, records []kgo.Record) []produceResult {
+	pointers := make([]*kgo.Record, len(records))
+	for i := range records {
+		pointers[i] = &records[i]
+	}
+	// Unlike Produce, ProduceSync sends the batches at once when it has added the last record. No request waits for the linger timer.
+	failures := map[*kgo.Record]*Error{}
+	for _, result := range client.ProduceSync(ctx, pointers...) {
+		if result.Err != nil {
+			failures[result.Record] = produceError(result.Err)
+		}
+	}
+	results := make([]produceResult, len(records))
+	for i, r := range pointers {
+		results[i] = produceResult{Partition: &r.Partition, Offset: &r.Offset}
+		if e := failures[r]; e != nil {
+			results[i] = produceResult{Code: &e.Code, Error: &e.Message}
+		}
+	}
+	return results
 }
 
 // produceError is clientError for a record that the Kafka client has failed.

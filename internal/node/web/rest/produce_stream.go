@@ -145,6 +145,7 @@ func (s *recordStream) readRecords() error {
 	limiter := s.request.newRecordLimiter(s)
 	defer limiter.release()
 	defer s.awaitPending(0)
+	// A record that is not UTF-8 fails on its own, when requestReader decodes it.
 	lenient := []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
 	body, reader := jsontext.NewDecoder(limiter, lenient...), s.request.newRequestReader()
 	for n := 1; ; n++ {

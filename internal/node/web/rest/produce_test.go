@@ -177,3 +177,11 @@ func TestRejectedRecordSaysWhatIsMissing(t *testing.T) {
 		"application/json", `{"topic_name":"table","configs":[{"name":"cleanup.policy","value":"compact"}]}`, 201, "")
 	c.do("POST", "/topics/table", jsonV2, `{"records":[{"value":1}]}`, 200, "A compacted topic needs keys")
 }
+
+func TestJSONThatIsNotUTF8IsRejected(t *testing.T) {
+	c, v3 := newOrders(t)
+	c.do("POST", "/topics/orders", jsonV2, "{\"records\":[{\"key\":\"B\xe4r\"}]}", 400, "not UTF-8")
+	s := c.openStream(v3)
+	s.exchange("{\"key\":{\"type\":\"STRING\",\"data\":\"B\xe4r\"}}", "not UTF-8")
+	s.exchange(`{"key":{"type":"STRING","data":"Bär"}}`, `"offset":0`)
+}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"encoding/json/jsontext"
 )
@@ -41,7 +42,11 @@ func (r *requestReader) decode(text []byte, target any) error {
 	if len(bytes.TrimSpace(text)) == 0 {
 		r.text = []byte("{}")
 	}
-	// Duplicate names are the client's affair in its keys and values. In the fields of a request, readStruct rejects them.
+	if !utf8.Valid(text) { // the decoder would replace such bytes, and so make different keys equal
+		return errorf(http.StatusBadRequest, "The request is not UTF-8")
+	}
+	// Duplicate names and escaped halves of surrogate pairs are the client's affair in its keys and values. In the fields of a request,
+	// readStruct rejects duplicates.
 	r.Reset(bytes.NewBuffer(r.text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	if err := r.readValue(reflect.ValueOf(target).Elem(), ""); err != nil {
 		return bodyError(err)

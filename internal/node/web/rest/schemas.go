@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
@@ -95,7 +96,7 @@ func (s *schemaAccess) resolve(choice schemaChoice) (codec *serde.Codec, version
 	case choice.Text != "" && !hasType:
 		err = errorf(codeUnprocessable, "A schema needs the type AVRO, JSONSCHEMA or PROTOBUF")
 	case choice.Text != "":
-		id, err = s.registry.RegisterSchema(ctx, choice.Subject, sr.Schema{Schema: choice.Text, Type: kind}, -1, -1)
+		id, err = ops.RegisterSchema(ctx, s.registry, choice.Subject, sr.Schema{Schema: choice.Text, Type: kind})
 	default:
 		var found sr.SubjectSchema
 		found, err = s.registry.SchemaByVersion(ctx, choice.Subject, int(cmp.Or(choice.Version, -1)))
