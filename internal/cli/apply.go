@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/apply"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/node/web/registry"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 type applyFlags struct {
@@ -107,7 +108,7 @@ func (e *env) withApplyCluster(fn func(*apply.Cluster) error) error {
 	place := func(s *ops.State, chosen []*ops.Partition, replicas int) ([]ops.Move, error) {
 		return planning.PlanPlacement(s, chosen, replicas, nil)
 	}
-	return fn(&apply.Cluster{Admin: a, Timeout: e.Timeout, CheckSchema: registry.CheckInAdvance, Place: place})
+	return fn(&apply.Cluster{Admin: a, Timeout: e.Timeout, CheckSchema: registry.CheckInAdvance, CheckHistory: registry.CheckHistory, Place: place})
 }
 
 func (o *applyFlags) planAndExecute(e *env, c *apply.Cluster, d *apply.Declaration) error {
@@ -230,7 +231,8 @@ func exportCommand() *command {
 		name: "export", args: "[DIR]", maxArgs: 1, summary: "export a running cluster as YAML files for apply",
 		detail: `
 Writes one file for each kind of entry to DIR, which must be new or empty, or else all of them to standard output.
-Brokers do not show passwords, so each user refers to a variable.`,
+Brokers do not show passwords, so each user refers to a variable.
+If the files lack something, or apply would reject them, they are written all the same, and the exit code is 1.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Strings(&prefixes, "prefix", 0, "PREFIX", "only names that begin with this; may be repeated")
 			f.NotEmpty()
@@ -251,9 +253,7 @@ Brokers do not show passwords, so each user refers to a variable.`,
 			}
 			return e.withApplyCluster(func(c *apply.Cluster) (err error) {
 				if !noSchemas {
-					if c.Registry, err = e.registryClient(registry); errors.Is(err, errNoRegistry) {
-						fmt.Fprintln(e.Stderr, "barnabas: warning: schemas are left out, because the cluster has no registry; --registry names one")
-					} else if err != nil {
+					if c.Registry, err = e.registryClient(registry); err != nil && !errors.Is(err, errNoRegistry) {
 						return err
 					}
 				}
@@ -261,20 +261,34 @@ Brokers do not show passwords, so each user refers to a variable.`,
 				if err != nil {
 					return err
 				}
-				files, warnings, err := apply.Export(state)
-				if err == nil && len(files) == 0 {
-					warnings = append(warnings, "found nothing to export")
+				// Without the topic of a registry, a cluster that names no registry has no schemas.
+				if !noSchemas && c.Registry == nil && state.TopicNames[metadata.SchemasTopic] {
+					state.Warnings = append(state.Warnings, "schemas are left out, because no registry was found; add --registry or --no-schemas")
 				}
-				for _, w := range warnings {
-					fmt.Fprintln(e.Stderr, "barnabas: warning:", session.EscapeControls(w))
-				}
-				if err != nil {
-					return err
-				}
-				return e.writeExport(files, args)
+				return e.export(state, args)
 			})
 		},
 	}
+}
+
+// export writes all that files can have of a state, and fails if that is not everything.
+func (e *env) export(state *apply.State, args []string) error {
+	files, lacks, err := apply.Export(state)
+	if err != nil {
+		return err
+	}
+	warnings := slices.Clone(lacks)
+	for _, subject := range state.RenumberedSubjects() {
+		warnings = append(warnings, "subject "+subject+" has deleted versions, so its versions get other numbers in another registry; check the references to it")
+	}
+	if len(files) == 0 {
+		warnings = append(warnings, "found nothing to export")
+	}
+	e.printWarnings(warnings)
+	if err := e.writeExport(files, args); err != nil || len(lacks) == 0 {
+		return err
+	}
+	return &session.Failure{What: "the export is not complete", Why: "the warnings say what it lacks, or what apply would reject"}
 }
 
 // writeExport writes the files to the directory in args. Without one, it prints them as one document.

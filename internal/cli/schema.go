@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,9 +27,6 @@ func schemaCommand() *command {
 		schemaListCommand(), schemaShowCommand(), schemaCheckCommand(), schemaRegisterCommand(), schemaDeleteCommand(),
 	}}
 }
-
-// maxSchemaBytes is larger than any schema that a registry accepts.
-const maxSchemaBytes = 16 << 20
 
 // schemaRow describes one version of a schema.
 type schemaRow struct {
@@ -160,17 +156,24 @@ func splitSubjectVersion(name string) (subject string, version int) {
 }
 
 func schemaCheckCommand() *command {
-	var url, kind string
+	var url string
+	var file schemaFile
 	return &command{
 		name: "check", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Check whether a schema is compatible with a subject, without registering it",
 		detail: "\nThe exit code is 4 if the schema is not compatible.",
-		flags:  func(f *cmdline.FlagSet) { addRegistryFlag(f, &url); addSchemaTypeFlag(f, &kind) },
+		flags:  func(f *cmdline.FlagSet) { addRegistryFlag(f, &url); file.addFlags(f) },
 		run: func(e *env, args []string) error {
-			s, err := e.readSchema(args[1], kind)
-			if err != nil {
+			if err := file.read(e, args[1]); err != nil {
 				return err
 			}
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
+				s, err := file.withReferences(ctx, registry, func(subject string, _ sr.Schema) (int, error) {
+					return 0, &session.Failure{What: "cannot check the schema", Why: "this version of the import " + subject + " is not registered",
+						Advice: "Check and register that file first, with its path as the subject. Or name a registered version with --reference."}
+				})
+				if err != nil {
+					return err
+				}
 				resp, err := registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), args[0], -1, s)
 				if err != nil {
 					return session.WrapFailure(err, "cannot check the schema")
@@ -197,67 +200,53 @@ func schemaCheckCommand() *command {
 }
 
 func schemaRegisterCommand() *command {
-	var url, kind string
+	var url string
+	var file schemaFile
 	return &command{
 		name: "register", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Register a schema as the next version of a subject, if it is compatible",
-		flags: func(f *cmdline.FlagSet) { addRegistryFlag(f, &url); addSchemaTypeFlag(f, &kind) },
+		detail: `
+The imports of a .proto file are read from its directory, or one above it. Each is registered first, with its path as the subject.`,
+		flags: func(f *cmdline.FlagSet) { addRegistryFlag(f, &url); file.addFlags(f) },
 		run: func(e *env, args []string) error {
-			s, err := e.readSchema(args[1], kind)
-			if err != nil {
+			if err := file.read(e, args[1]); err != nil {
 				return err
 			}
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
-				plan, err := ops.PlanSchemaRegistration(ctx, registry, args[0], s)
+				s, err := file.withReferences(ctx, registry, func(subject string, imported sr.Schema) (int, error) {
+					row, err := registerSchema(ctx, registry, subject, imported)
+					if err != nil {
+						return 0, errors.Join(err, &session.Failure{What: "the import " + subject + " is not registered"})
+					}
+					fmt.Fprintln(e.Stderr, row.registeredText())
+					return row.Version, nil
+				})
 				if err != nil {
 					return err
 				}
-				if _, err := plan.Execute(ctx, nil, ops.Unconfirmed); err != nil {
+				row, err := registerSchema(ctx, registry, args[0], s)
+				if err != nil {
 					return err
 				}
-				row := newSchemaRow(plan.Registered)
-				row.Schema = ""
-				return e.reportDone(row, fmt.Sprintf("subject %s has the schema as%s id %d", row.Subject,
-					textIf(row.Version > 0, fmt.Sprintf(" version %d,", row.Version)), row.ID))
+				return e.reportDone(row, row.registeredText())
 			})
 		},
 	}
 }
 
-func addSchemaTypeFlag(f *cmdline.FlagSet, kind *string) {
-	f.String(kind, "type", 0, "avro|json|protobuf", "schema type (default: protobuf for a .proto file, otherwise avro)")
+// registerSchema returns a row without the text of the schema.
+func registerSchema(ctx context.Context, registry *sr.Client, subject string, s sr.Schema) (schemaRow, error) {
+	plan, err := ops.PlanSchemaRegistration(ctx, registry, subject, s)
+	if err != nil {
+		return schemaRow{}, err
+	}
+	_, err = plan.Execute(ctx, nil, ops.Unconfirmed)
+	row := newSchemaRow(plan.Registered)
+	row.Schema = ""
+	return row, err
 }
 
-// readSchema reads a schema from a file, or from the standard input for "-".
-func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
-	in := e.Stdin
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return s, &session.Failure{What: "cannot read the schema", Cause: err}
-		}
-		defer f.Close() //nolint:errcheck // read only
-		in = f
-	}
-	text, err := io.ReadAll(io.LimitReader(in, maxSchemaBytes+1))
-	switch {
-	case err != nil:
-	case len(text) > maxSchemaBytes:
-		err = fmt.Errorf("%s has more than %d bytes", path, maxSchemaBytes)
-	case strings.TrimSpace(string(text)) == "": // a registry would respond with the latest version
-		err = fmt.Errorf("%s is empty", path)
-	}
-	if err != nil {
-		return s, &session.Failure{What: "cannot read the schema", Cause: err}
-	}
-	if kind == "" && strings.HasSuffix(path, ".proto") {
-		kind = "protobuf"
-	}
-	types := map[string]sr.SchemaType{"": sr.TypeAvro, "avro": sr.TypeAvro, "json": sr.TypeJSON, "protobuf": sr.TypeProtobuf}
-	t, ok := types[strings.ToLower(kind)]
-	if !ok {
-		return s, cmdline.Usagef("--type must be avro, json or protobuf, not %q", kind)
-	}
-	return sr.Schema{Schema: string(text), Type: t}, nil
+func (r schemaRow) registeredText() string {
+	return fmt.Sprintf("subject %s has the schema as%s id %d", r.Subject, textIf(r.Version > 0, fmt.Sprintf(" version %d,", r.Version)), r.ID)
 }
 
 // withRegistry calls f with a schema registry client. The context of f expires after --timeout.
@@ -289,7 +278,7 @@ func (e *env) registryClient(url string) (*sr.Client, error) {
 			return nil, err
 		}
 	}
-	transport := &http.Transport{TLSClientConfig: cmp.Or(c.TLS, &tls.Config{}), Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{TLSClientConfig: cmp.Or(c.TLS, &tls.Config{}), Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 16}
 	opts := []sr.ClientOpt{sr.URLs(urls...), sr.UserAgent("barnabas"), sr.HTTPClient(&http.Client{Transport: c.HostRule.Apply(transport), Timeout: e.Timeout})}
 	if c.User != "" {
 		opts = append(opts, sr.BasicAuth(c.User, c.Password))

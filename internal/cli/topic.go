@@ -96,6 +96,7 @@ func topicCreateCommand() *command {
 		flags: func(f *cmdline.FlagSet) {
 			f.Int32(&o.partitions, "partitions", 'p', "N", "number of partitions (default: the broker's num.partitions)")
 			f.Int32(&o.replicas, "replicas", 'r', "N", "replication factor (default: default.replication.factor, or up to 3)")
+			f.Alias("replication-factor", 0, "kafka-topics.sh")
 			f.Strings(&o.configs, "config", 'c', "KEY=VALUE", "a setting of the topic, such as retention.ms=7d; may be repeated")
 			f.String(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each partition, instead of -p and -r")
 			f.Bool(&o.ifNotExists, "if-not-exists", 0, "no error if the topic exists")

@@ -120,6 +120,7 @@ func (d *decoder) decode(n *yaml.Node, v reflect.Value, name string, tag reflect
 		}
 	case reflect.String:
 		allowed := tag.Get("enum")
+		n = asText(n)
 		switch {
 		case allowed != "" && !slices.Contains(strings.Split(allowed, "|"), n.Value):
 			d.fail(n, "%s must be one of %s", name, strings.ReplaceAll(allowed, "|", ", "))
@@ -142,6 +143,20 @@ func (d *decoder) decode(n *yaml.Node, v reflect.Value, name string, tag reflect
 		}
 		v.SetInt(number)
 	}
+}
+
+// asText returns a string node in place of the two other forms in which the library writes a string: it takes the text << for a merge,
+// and encodes bytes that are not UTF-8 in base64.
+func asText(n *yaml.Node) *yaml.Node {
+	if tag := n.ShortTag(); n.Kind != yaml.ScalarNode || (tag != "!!merge" && tag != "!!binary") {
+		return n
+	}
+	text := *n
+	text.Tag = "!!str"
+	if n.ShortTag() == "!!binary" && n.Decode(&text.Value) != nil {
+		return n
+	}
+	return &text
 }
 
 // intRange returns the values that a field of an integer type may have.
@@ -242,7 +257,7 @@ func (d *decoder) values(n *yaml.Node, name string) Values {
 			if item.Kind != yaml.ScalarNode || item.ShortTag() == "!!null" {
 				d.fail(p.key, "each key of %s needs a text, a number or a list of them", name)
 			}
-			texts = append(texts, scalarText(item))
+			texts = append(texts, scalarText(asText(item)))
 		}
 		values[p.key.Value] = Value{strings.Join(texts, ","), d.at(p.key)}
 	}

@@ -48,7 +48,8 @@ func (c *Cluster) WholeState(ctx context.Context, only Prefixes) (*State, error)
 	return s, c.readAllSchemas(ctx, isWanted, s)
 }
 
-// Export returns the files that declare a state, and warnings about what they lack. Equal states give equal files.
+// Export returns the files that declare a state. Each warning names something that they lack, or that apply would reject. Equal states give
+// equal files.
 func Export(s *State) (files []File, warnings []string, err error) {
 	warnings = slices.Clone(s.Warnings)
 	settings := Values{}
@@ -90,6 +91,9 @@ func Export(s *State) (files []File, warnings []string, err error) {
 		r := newReader("")
 		r.existing = func() *State { return s }
 		r.readFile(f.Name, f.Text, nil)
+		if len(f.Text) > maxFileBytes {
+			r.problems.Add(Position{File: f.Name}, "it has more than %d bytes; divide it", maxFileBytes)
+		}
 		for _, p := range r.problems {
 			warnings = append(warnings, "apply will reject "+p.Error())
 		}
@@ -226,15 +230,23 @@ func exportSubjects(s *State) (entries []subjectEntry, warnings []string) {
 			}
 			e.Versions = append(e.Versions, version)
 		}
-		if versions[len(versions)-1].Version != len(versions) {
-			warnings = append(warnings, "subject "+subject+" has deleted versions, so its versions get other numbers in another registry; check the references to it")
-		}
 		entries = append(entries, e)
 	}
 	for _, subject := range slices.Sorted(maps.Keys(left)) {
 		add(subject)
 	}
 	return entries, warnings
+}
+
+// RenumberedSubjects returns the subjects that have deleted versions. Their other versions get other numbers in another registry.
+func (s *State) RenumberedSubjects() []string {
+	counts, highest := map[string]int{}, map[string]int{}
+	for _, v := range s.Versions {
+		counts[v.Subject]++
+		highest[v.Subject] = max(highest[v.Subject], v.Version)
+	}
+	maps.DeleteFunc(counts, func(subject string, count int) bool { return count == highest[subject] })
+	return slices.Sorted(maps.Keys(counts))
 }
 
 // hasOwnMetadata ignores the property that a registry adds when an old schema becomes the latest again.

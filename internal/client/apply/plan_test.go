@@ -107,7 +107,7 @@ func TestLargePlanNeedsFewRequests(t *testing.T) {
 
 // YAML has several ways to write a text, and each loses some white space.
 func TestExportKeepsTexts(t *testing.T) {
-	for _, text := range []string{"a\n", "\n  a\n b\n\n", " a\nb", "\ta\r\nb \n", "null", "1e3", "*a", "a: #b"} {
+	for _, text := range []string{"a\n", "\n  a\n b\n\n", " a\nb", "\ta\r\nb \n", "null", "1e3", "*a", "a: #b", "<<"} {
 		s := &State{Versions: []sr.SubjectSchema{{Subject: text, Version: 1, Schema: sr.Schema{Schema: text}}}}
 		files, warnings, err := Export(s)
 		if err != nil || len(warnings) > 0 {
@@ -116,6 +116,17 @@ func TestExportKeepsTexts(t *testing.T) {
 		if d, err := readText(string(files[0].Text)); err != nil || d.Schemas[0].Subject != text || d.Schemas[0].Schema.Schema != text {
 			t.Errorf("%q is exported as\n%s\n%v", text, files[0].Text, err)
 		}
+	}
+}
+
+func TestExportKeepsNamesThatAreNotUTF8(t *testing.T) {
+	key := QuotaKey{Entity{ClientID: "B\xe4r"}, "producer_byte_rate"}
+	files, warnings, err := Export(&State{Quotas: map[QuotaKey]float64{key: 1}})
+	if err != nil || len(warnings) > 0 {
+		t.Fatal(warnings, err)
+	}
+	if d, err := readText(string(files[0].Text)); err != nil || d.Quotas[0].QuotaKey != key {
+		t.Errorf("it is exported as\n%s\n%v", files[0].Text, err)
 	}
 }
 

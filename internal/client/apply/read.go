@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -69,10 +70,7 @@ func Read(s Sources) (*Declaration, error) {
 	}
 	for _, path := range s.Paths {
 		if path == "-" && s.Stdin != nil {
-			data, err := io.ReadAll(io.LimitReader(s.Stdin, maxFileBytes+1))
-			if len(data) > maxFileBytes {
-				err = errors.New("it has more than 16 MiB")
-			}
+			data, err := textfile.ReadArgument(path, s.Stdin, maxFileBytes)
 			// If the program that writes to the pipe fails, the input is empty. Accepting that as an empty declaration would make a prune
 			// delete everything that the program should have declared.
 			if err == nil && len(bytes.TrimSpace(data)) == 0 {
@@ -155,6 +153,11 @@ func (r *reader) readFile(file string, data []byte, err error) {
 		r.problems.Add(Position{File: file}, "cannot read the file: %v", withoutPath(err))
 		return
 	}
+	// The parser takes 200 bytes for each value before the values can be counted.
+	if bytes.Count(data, []byte(","))+bytes.Count(data, []byte("\n")) > maxNodes/2 {
+		r.problems.Add(Position{File: file}, "the file has more than %d lines and commas; divide it", maxNodes/2)
+		return
+	}
 	d := &decoder{file: file, problems: &r.problems, fields: map[reflect.Type]map[string]reflect.StructField{}}
 	budget := min(maxNodes, 100_000+100*len(data))
 	for documents := yaml.NewDecoder(bytes.NewReader(data)); ; {
@@ -166,7 +169,7 @@ func (r *reader) readFile(file string, data []byte, err error) {
 			return
 		}
 		if budget = remainingBudget(budget, &root, 0); budget < 0 {
-			d.fail(&root, "aliases make this file too large")
+			d.fail(&root, "the file has too many values, or aliases make this file too large")
 			return
 		}
 		if n := root.Content[0]; n.ShortTag() != "!!null" {

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 var schemaTypes = map[string]sr.SchemaType{"avro": sr.TypeAvro, "json": sr.TypeJSON, "protobuf": sr.TypeProtobuf}
@@ -36,6 +38,9 @@ func (r *reader) addSubject(s subjectEntry) {
 			if err != nil {
 				r.problems.Add(v.At, "cannot read %s: %v", v.File, withoutPath(err))
 			}
+		}
+		if err := ops.CheckSchemaText("the schema", v.Text); err != nil {
+			r.problems.Add(v.At, "%v", err)
 		}
 		if strings.HasSuffix(v.File, ".proto") {
 			v.Type = cmp.Or(v.Type, "protobuf")

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -64,17 +63,15 @@ func askRegistry[T any](ctx context.Context, c *Cluster, ask func(context.Contex
 	return ask(ctx)
 }
 
-func (c *Cluster) readLevel(ctx context.Context, subject string, s *State) error {
+// ownLevel returns 0 if the subject has no level of its own.
+func (c *Cluster) ownLevel(ctx context.Context, subject string) (sr.CompatibilityLevel, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	result := c.Registry.Compatibility(ctx, subject)[0]
 	if result.Err != nil && !hasStatus(result.Err, http.StatusNotFound) {
-		return Problem{Text: fmt.Sprintf("cannot read the compatibility of subject %s: %v", subject, result.Err)}
+		return 0, Problem{Text: fmt.Sprintf("cannot read the compatibility of subject %s: %v", subject, result.Err)}
 	}
-	if result.Level != 0 {
-		s.Levels[subject] = result.Level
-	}
-	return nil
+	return result.Level, nil
 }
 
 // effectiveLevel returns the subject's own level, or else that of the registry.
@@ -88,8 +85,12 @@ func (c *Cluster) effectiveLevel(ctx context.Context, subject string) (sr.Compat
 // readDeclaredSchemas asks the registry for each declared schema, because only it knows which texts are the same schema.
 func (c *Cluster) readDeclaredSchemas(ctx context.Context, d *Declaration, s *State) error {
 	for _, l := range d.Levels {
-		if err := c.readLevel(ctx, l.Subject, s); err != nil {
+		level, err := c.ownLevel(ctx, l.Subject)
+		if err != nil {
 			return err
+		}
+		if level != 0 {
+			s.Levels[l.Subject] = level
 		}
 	}
 	last := map[string]int{} // by subject
@@ -121,61 +122,6 @@ func (c *Cluster) readDeclaredSchemas(ctx context.Context, d *Declaration, s *St
 			return Problem{declared.At, fmt.Sprintf("cannot read the latest version of subject %s: %v", declared.Subject, err)}
 		}
 		s.Superseded[declared] = !is
-	}
-	return nil
-}
-
-// readAllSchemas reads the subjects that isWanted selects.
-func (c *Cluster) readAllSchemas(ctx context.Context, isWanted func(string) bool, s *State) error {
-	subjects, err := askRegistry(ctx, c, c.Registry.Subjects)
-	if err != nil {
-		return Problem{Text: "cannot list subjects: " + err.Error()}
-	}
-	for _, subject := range subjects {
-		if !isWanted(subject) {
-			continue
-		}
-		versions, err := askRegistry(ctx, c, func(ctx context.Context) ([]sr.SubjectSchema, error) { return c.Registry.Schemas(ctx, subject) })
-		if err != nil {
-			return Problem{Text: fmt.Sprintf("cannot read the schemas of subject %s: %v", subject, err)}
-		}
-		s.Versions = append(s.Versions, versions...)
-		if err := c.readLevel(ctx, subject, s); err != nil {
-			return err
-		}
-		if err := c.findUnchecked(ctx, subject, versions, s); err != nil {
-			return Problem{Text: fmt.Sprintf("cannot compare the versions of subject %s: %v", subject, err)}
-		}
-	}
-	return nil
-}
-
-// findUnchecked notes the versions that the subject's present level would reject. They were registered under a weaker one.
-func (c *Cluster) findUnchecked(ctx context.Context, subject string, versions []sr.SubjectSchema, s *State) error {
-	if len(versions) < 2 {
-		return nil
-	}
-	level, err := c.effectiveLevel(ctx, subject)
-	if err != nil || level == sr.CompatNone {
-		return err
-	}
-	for i, v := range versions {
-		earlier := versions[:i]
-		if !strings.HasSuffix(level.String(), "_TRANSITIVE") {
-			earlier = earlier[max(0, i-1):]
-		}
-		for _, old := range earlier {
-			resp, err := askRegistry(ctx, c, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
-				return c.Registry.CheckCompatibility(ctx, subject, old.Version, v.Schema)
-			})
-			if err != nil {
-				return err
-			}
-			if !resp.Is {
-				s.Unchecked[SubjectVersion{subject, v.Version}], s.Levels[subject] = true, level
-				break
-			}
-		}
 	}
 	return nil
 }

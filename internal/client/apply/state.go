@@ -31,6 +31,9 @@ type Cluster struct {
 	// CheckSchema returns why a schema is not compatible with earlier ones, or an error if it is invalid. [Cluster.Validate]
 	// needs it for what the registry cannot know yet.
 	CheckSchema func(level string, next schemadoc.Source, earlier []schemadoc.Source) ([]string, error)
+	// CheckHistory reports for each version of a subject whether it is incompatible with any earlier one. If it is nil or fails, an
+	// export asks the registry.
+	CheckHistory func(level string, versions []schemadoc.Source) ([]bool, error)
 	// Place returns the moves that give the chosen partitions a number of replicas. Only a plan that changes one needs it.
 	Place func(s *ops.State, chosen []*ops.Partition, replicas int) ([]ops.Move, error)
 }

@@ -24,7 +24,7 @@ func TestChangedNumberOfReplicasIsApplied(t *testing.T) {
 	// One partition has more replicas than the others.
 	barnabas(t, b, 0, "cluster", "reassign", "shop.a:1", "--replicas", "3", "--execute", "--wait", "2m")
 	barnabas(t, b, 4, "apply", "--check", "-f", topic("replicas: 2"))
-	wantText(t, barnabas(t, b, 0, "export", "--no-schemas"), "the replicas of topic shop.a are left out")
+	wantText(t, barnabas(t, b, 1, "export", "--no-schemas"), "the replicas of topic shop.a are left out")
 
 	wantText(t, barnabas(t, b, 1, "apply", "-f", topic("replicas: 4")), "kafka.yaml:1: shop.a-0 cannot have 4 replicas")
 	barnabas(t, b, 0, "config", "set", "cluster", "barnabas.tenant.rules=shop. min.replicas=2")

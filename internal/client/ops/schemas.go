@@ -1,12 +1,14 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/sr"
 )
@@ -41,6 +43,14 @@ func CheckSubject(ctx context.Context, registry *sr.Client, subject string) erro
 	return &Error{Op: fmt.Sprintf("cannot use the subject %q", subject), Reason: "it begins or ends with white space, so no client would find it"}
 }
 
+// CheckSchemaText rejects a schema in another encoding than UTF-8. The client would replace its characters on the way to the registry.
+func CheckSchemaText(name, text string) error {
+	if utf8.ValidString(text) {
+		return nil
+	}
+	return &Error{Op: "cannot use " + name, Reason: "it is not UTF-8, and has no byte order mark"}
+}
+
 // SchemaRegistration is the plan that registers a schema.
 type SchemaRegistration struct {
 	Plan
@@ -55,7 +65,7 @@ func PlanSchemaRegistration(ctx context.Context, registry *sr.Client, subject st
 	if subject == "" || strings.TrimSpace(schema.Schema) == "" { // for an empty schema, a registry responds with the newest version
 		return nil, &Error{Op: op, Reason: "that needs a subject and a schema"}
 	}
-	if err := CheckSubject(ctx, registry, subject); err != nil {
+	if err := cmp.Or(CheckSchemaText("the schema", schema.Schema), CheckSubject(ctx, registry, subject)); err != nil {
 		return nil, err
 	}
 	plan := &SchemaRegistration{}
