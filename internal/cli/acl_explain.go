@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/netip"
 	"os"
 	"slices"
@@ -19,7 +20,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func aclExplainCommand() *command {
@@ -157,29 +157,12 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 	} else {
 		s.notes = append(s.notes, "Brokers do not show super.users and allow.everyone.if.no.acl.found: --config server.properties takes them into account.")
 	}
-	m, err := a.TopicMetadata(ctx)
-	if err != nil {
-		return s, err
-	}
-	if len(m.Brokers) == 0 {
-		return s, &session.Failure{What: "the cluster's metadata lists no brokers"}
-	}
 	keys := append([]string{"barnabas.acl.dry.run", "barnabas.acl.principal.groups"}, config.ProtectedTopicKeys...)
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, formatNumber(m.Brokers[0].NodeID), keys
-	req.Resources = append(req.Resources, r)
-	resources, err := a.DescribeConfigs(ctx, req)
+	ofBroker, err := a.SettingsOfAnyBroker(ctx, keys...)
 	if err != nil {
 		s.notes = append(s.notes, "The broker does not show its settings: barnabas.acl.* are not taken into account.")
 	}
-	for _, r := range resources {
-		for _, c := range r.Configs {
-			if c.Value != nil {
-				values[c.Name] = *c.Value
-			}
-		}
-	}
+	maps.Copy(values, ofBroker)
 	s.options.ProtectedTopics = config.ProtectedTopics(func(key string) string { return values[key] })
 	if s.options.SuperUsers, err = acl.ParseSuperUsers(values["super.users"]); err != nil {
 		return s, &session.Failure{What: "cannot read super.users", Cause: err}

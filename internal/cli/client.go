@@ -90,12 +90,7 @@ func byteRateText(perSecond float64) string { return formatSize(int64(math.Ceil(
 
 // addClientsToSample adds nothing for a cluster of Apache Kafka, or for a user without the permission.
 func (a *admin) addClientsToSample(ctx context.Context, s *topSample, brokers []ops.Broker) {
-	var live []int32
-	for _, b := range brokers {
-		if b.Live {
-			live = append(live, b.ID)
-		}
-	}
+	live := ops.LiveIDs(brokers)
 	clients, unreported := ops.ListClients(ctx, a.AsClient(), live, "")
 	err := unreported.Err()
 	if len(unreported) < len(live) {

@@ -40,7 +40,7 @@ func (s *remoteStatus) readFailures(ctx context.Context, a *admin) error {
 	if err != nil {
 		return err
 	}
-	lists, err := a.Cluster().IncidentsByBroker(ctx, nodes.Brokers)
+	lists, _, err := a.Cluster().Incidents(ctx, nodes.Brokers)
 	if err != nil {
 		return session.WrapFailure(err, "cannot ask the brokers for their failures")
 	}

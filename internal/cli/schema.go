@@ -316,31 +316,20 @@ func (a *admin) registryURLs(ctx context.Context, encrypted bool) (urls []string
 		return nil, session.WrapFailure(err, "cannot list brokers")
 	}
 	for _, b := range brokers {
-		req := kmsg.NewPtrDescribeConfigsRequest()
-		resource := kmsg.NewDescribeConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.NodeID)), []string{key}
-		req.Resources = append(req.Resources, resource)
-		resources, err := a.DescribeConfigs(ctx, req)
+		settings, err := ops.ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeBroker, formatNumber(b.NodeID), key)
 		if err != nil {
 			return nil, errors.Join(&session.Failure{What: "cannot find the registry of the cluster", Advice: "--registry or BARNABAS_REGISTRY names it."}, err)
 		}
-		for _, r := range resources {
-			for _, s := range r.Configs {
-				if s.Name != key || s.Value == nil {
-					continue
-				}
-				for _, l := range cmdline.SplitList(*s.Value) {
-					scheme, address, _ := strings.Cut(l, "://")
-					host, port, err := net.SplitHostPort(address)
-					if err != nil || (encrypted && scheme != "HTTPS") {
-						continue
-					}
-					if at, err := netip.ParseAddr(host); host == "" || (err == nil && at.IsUnspecified()) {
-						host = b.Host
-					}
-					urls = append(urls, strings.ToLower(scheme)+"://"+net.JoinHostPort(host, port))
-				}
+		for _, l := range cmdline.SplitList(settings[key]) {
+			scheme, address, _ := strings.Cut(l, "://")
+			host, port, err := net.SplitHostPort(address)
+			if err != nil || (encrypted && scheme != "HTTPS") {
+				continue
 			}
+			if at, err := netip.ParseAddr(host); host == "" || (err == nil && at.IsUnspecified()) {
+				host = b.Host
+			}
+			urls = append(urls, strings.ToLower(scheme)+"://"+net.JoinHostPort(host, port))
 		}
 	}
 	if len(urls) == 0 {

@@ -32,8 +32,8 @@ type takenName struct {
 
 func describeTakenName(ctx context.Context, a *admin, live kadm.TopicDetail, users ops.TopicUsers) (*takenName, error) {
 	t := &takenName{ID: ops.FormatTopicID(live.ID), Partitions: len(live.Partitions), Creator: users.Creator, Users: users.Names(), IsUndeleted: users.IsUndeleted}
-	starts, startErr := ops.WithErrors(a.ListStartOffsets(ctx, live.Topic))
-	ends, endErr := ops.WithErrors(a.ListEndOffsets(ctx, live.Topic))
+	starts, startErr := a.ListStartOffsets(ctx, live.Topic)
+	ends, endErr := a.ListEndOffsets(ctx, live.Topic)
 	if err := errors.Join(startErr, endErr); err != nil {
 		return nil, session.WrapFailure(err, "cannot list the offsets of the topic that has taken the name %s", live.Topic)
 	}

@@ -157,11 +157,7 @@ func (c *Cluster) describeTopics(ctx context.Context, all kadm.TopicDetails, nam
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	req := kmsg.NewPtrDescribeConfigsRequest() // kadm's method would drop all topics if one is denied
-	for _, name := range names {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
-	}
-	resp, err := req.RequestWith(ctx, c.Client)
+	resp, err := ops.ConfigsRequest(kmsg.ConfigResourceTypeTopic, names).RequestWith(ctx, c.Client) // kadm's method would drop all topics if one is denied
 	if err != nil {
 		return result, wrapError(err, "cannot read settings")
 	}

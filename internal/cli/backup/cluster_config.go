@@ -75,27 +75,18 @@ func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []s
 		}
 		c.Settings, warnings = portableSettings(d.Configs, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	}
-	quotas, err := source.admin().DescribeClientQuotas(ctx, false, nil)
+	quotas, err := ops.QuotasOf(ctx, source.admin().AsClient(), nil, false)
 	if err != nil {
-		return nil, wrapError(err, "cannot read quotas")
+		return nil, err
 	}
 	for _, q := range quotas {
-		saved := Quota{Entity: map[string]*string{}, Values: map[string]float64{}}
-		for _, part := range q.Entity {
-			saved.Entity[part.Type] = part.Name
-		}
-		for _, v := range q.Values {
-			saved.Values[v.Key] = v.Value
-		}
-		c.Quotas = append(c.Quotas, saved)
+		c.Quotas = append(c.Quotas, Quota{Entity: q.Entity, Values: q.Values})
 	}
-	users, err := source.admin().DescribeUserSCRAMs(ctx)
-	for _, u := range users.Sorted() {
-		for _, credential := range u.CredInfos {
-			c.Users = append(c.Users, User{User: u.User, Mechanism: credential.Mechanism.String(), Iterations: credential.Iterations})
-		}
+	credentials, err := ops.ScramUsers(ctx, source.admin().AsClient())
+	for _, credential := range credentials {
+		c.Users = append(c.Users, User(credential))
 	}
-	return warnings, wrapError(err, "cannot list users")
+	return warnings, err
 }
 
 // acls returns all ACLs. The error wraps kerr.SecurityDisabled if the cluster has no authorizer.

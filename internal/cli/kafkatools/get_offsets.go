@@ -10,11 +10,12 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // namedTimes are the words for the timestamps -1, -2 and so on of ListOffsets, each with the first version that knows it.
@@ -61,30 +62,28 @@ func runKafkaGetOffsets(e *env, args []string) error {
 		if err != nil {
 			return err
 		}
-		req := kmsg.NewPtrListOffsetsRequest()
-		req.TimeoutMillis = a.TimeoutMs
+		var chosen []protocol.TopicPartition
 		for _, t := range m.Topics.Sorted() {
-			asked := kmsg.ListOffsetsRequestTopic{Topic: t.Topic}
-			for _, number := range t.Partitions.Numbers() {
-				if isChosen(t.Topic, number) {
-					p := kmsg.NewListOffsetsRequestTopicPartition()
-					p.Partition, p.Timestamp = number, timestamp
-					asked.Partitions = append(asked.Partitions, p)
+			for _, p := range t.Partitions.Sorted() {
+				if isChosen(t.Topic, p.Partition) && !(excludeInternal && t.IsInternal) {
+					chosen = append(chosen, protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition})
 				}
 			}
-			if len(asked.Partitions) > 0 && !(excludeInternal && t.IsInternal) {
-				req.Topics = append(req.Topics, asked)
-			}
 		}
-		if len(req.Topics) == 0 {
+		if len(chosen) == 0 {
 			return &toolError{text: "Error occurred: Could not match any topic-partitions with the specified filters"}
 		}
 		var errs []error
-		for _, o := range listOffsets(ctx, a, req, minVersion) {
+		listed := ops.ListOffsets(ctx, a.AsClient(), chosen, timestamp)
+		for _, p := range chosen {
+			o := listed[p]
+			if o.Err == nil && o.Version < minVersion {
+				o.Err = kerr.UnsupportedVersion
+			}
 			if o.Err != nil {
-				errs = append(errs, session.WrapFailure(o.Err, "cannot list offsets of %s-%d", o.Topic, o.Partition))
+				errs = append(errs, session.WrapFailure(o.Err, "cannot list offsets of %s", p))
 			} else if o.Offset >= 0 {
-				fmt.Fprintf(e.Stdout, "%s:%d:%d\n", o.Topic, o.Partition, o.Offset)
+				fmt.Fprintf(e.Stdout, "%s:%d:%d\n", p.Topic, p.Partition, o.Offset)
 			}
 		}
 		return errors.Join(errs...)
@@ -102,32 +101,6 @@ func parseOffsetTime(text string) (timestamp int64, minVersion int16, err error)
 		return 0, 0, cmdline.Usagef("Malformed time argument %s.", text)
 	}
 	return timestamp, 1, nil
-}
-
-// listOffsets returns the brokers' offsets as they are, sorted. Package kadm would replace a missing one with the log end offset.
-func listOffsets(ctx context.Context, a *admin, req *kmsg.ListOffsetsRequest, minVersion int16) (all []kadm.ListedOffset) {
-	for _, shard := range a.Raw.RequestSharded(ctx, req) {
-		if shard.Err == nil && shard.Resp.GetVersion() < minVersion {
-			shard.Err = kerr.UnsupportedVersion
-		}
-		if shard.Err != nil {
-			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
-				for _, p := range t.Partitions {
-					all = append(all, kadm.ListedOffset{Topic: t.Topic, Partition: p.Partition, Err: shard.Err})
-				}
-			}
-			continue
-		}
-		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				all = append(all, kadm.ListedOffset{Topic: t.Topic, Partition: p.Partition, Offset: p.Offset, Err: kerr.ErrorForCode(p.ErrorCode)})
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b kadm.ListedOffset) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return all
 }
 
 type partitionMatcher func(topic string, partition int32) bool

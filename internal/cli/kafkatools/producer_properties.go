@@ -7,14 +7,13 @@ import (
 	"math"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // producerSettings are the properties of Kafka's producer.
@@ -114,12 +113,7 @@ func (p *producerSettings) checkSize(size int) error {
 // awaitTopic waits up to max.block.ms for the topic, which the broker may create. The library would count that wait as retries.
 func (p *producerSettings) awaitTopic(e *env, topic string) error {
 	err := e.PollWithAdmin(50*time.Millisecond, p.maxBlock, func(ctx context.Context, a *ops.Admin) (bool, error) {
-		req := kmsg.NewPtrMetadataRequest()
-		req.Topics, req.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: &topic}}, true
-		resp, err := req.RequestWith(ctx, a.Raw)
-		if err == nil && len(resp.Topics) > 0 {
-			err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-		}
+		_, err := ops.LookUpTopic(ctx, a.Raw, topic, true)
 		return err == nil, err
 	})
 	return session.WrapFailure(err, "cannot write to topic %s", topic)

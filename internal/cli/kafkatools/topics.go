@@ -200,10 +200,7 @@ const (
 func (a *admin) awaitBrokers(ctx context.Context, count int) {
 	wait := min(lateBrokerWait, a.env.Timeout/2)
 	for began := time.Now(); count > 1 && time.Since(began) < wait; time.Sleep(brokerPollInterval) {
-		req := kmsg.NewPtrMetadataRequest()
-		req.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
-		resp, err := req.RequestWith(ctx, a.Raw)
-		if err != nil || len(resp.Brokers) >= count {
+		if brokers, err := ops.BrokerIDs(ctx, a.Raw); err != nil || len(brokers) >= count {
 			return
 		}
 	}
@@ -309,10 +306,4 @@ func eligibleReplicasOf(ctx context.Context, a *admin, topics kadm.TopicDetails)
 	}
 }
 
-func joinWithCommas(list []int32) string {
-	text := make([]string, len(list))
-	for i, n := range list {
-		text[i] = strconv.Itoa(int(n))
-	}
-	return strings.Join(text, ",")
-}
+func joinWithCommas(list []int32) string { return ops.JoinIDs(list, ",") }

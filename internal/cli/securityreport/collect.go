@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
@@ -15,8 +17,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // cluster is what has been read of a cluster.
@@ -64,7 +64,8 @@ func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) 
 		c.addMissing("ACLs, for which Describe on the cluster is needed: %v", err)
 	}
 	c.askBrokers(ctx, a.Cluster(), brokers)
-	c.incidents, _ = a.Cluster().Incidents(ctx, brokers) // askBrokers has noted the brokers that say nothing
+	lists, _, _ := a.Cluster().Incidents(ctx, brokers) // askBrokers has noted the brokers that say nothing
+	c.incidents = incident.Merge(lists)
 	return c.report(time.Now(), limits), nil
 }
 
@@ -134,12 +135,7 @@ func valueOf(r kmsg.DescribeConfigsResponseResource, name string) string {
 }
 
 func (c *cluster) askBrokers(ctx context.Context, through *ops.Cluster, brokers []ops.Broker) {
-	responses, errs := make([]*facts.Broker, len(brokers)), make([]error, len(brokers))
-	var asking sync.WaitGroup
-	for i, b := range brokers {
-		asking.Go(func() { responses[i], errs[i] = askBroker(ctx, through, b) })
-	}
-	asking.Wait()
+	responses, errs := ops.AskLive(through, brokers, func(broker kmsg.Requestor) (*facts.Broker, error) { return askBroker(ctx, broker) })
 	for i, b := range brokers {
 		if errs[i] != nil {
 			c.allResponded = false
@@ -150,14 +146,7 @@ func (c *cluster) askBrokers(ctx context.Context, through *ops.Cluster, brokers 
 	}
 }
 
-func askBroker(ctx context.Context, through *ops.Cluster, b ops.Broker) (*facts.Broker, error) {
-	if !b.Live {
-		return nil, errors.New("it is down")
-	}
-	broker, err := through.At(b.Address)
-	if err != nil {
-		return nil, err
-	}
+func askBroker(ctx context.Context, broker kmsg.Requestor) (*facts.Broker, error) {
 	resp, err := adminapi.SecurityFacts.Call(ctx, broker, adminapi.None{})
 	if err != nil {
 		return nil, err

@@ -23,30 +23,11 @@ type ReplicaCount struct {
 	MayBeLess bool
 }
 
-// listMoves returns the partitions that are being reassigned. It returns nil if the cluster does not report them: a team may have
-// permissions only on its topics.
-func listMoves(ctx context.Context, a *ops.Admin) map[protocol.TopicPartition]ReplicaCount {
-	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.TimeoutMillis = a.TimeoutMs
-	resp, err := ops.Request[*kmsg.ListPartitionReassignmentsResponse](ctx, a, req)
-	if err != nil || resp.ErrorCode != 0 {
-		return nil
-	}
-	moves := map[protocol.TopicPartition]ReplicaCount{}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			moves[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ReplicaCount{
-				Now: int16(len(p.Replicas) - len(p.AddingReplicas)), Target: int16(len(p.Replicas) - len(p.RemovingReplicas))}
-		}
-	}
-	return moves
-}
-
-// countReplicas takes moves from listMoves. Without them, only a partition whose replicas are all in sync is known not to
-// move: a reassignment ends when the new replicas are in sync.
-func countReplicas(topic string, p *kmsg.MetadataResponseTopicPartition, moves map[protocol.TopicPartition]ReplicaCount) ReplicaCount {
-	if count, isMoving := moves[protocol.TopicPartition{Topic: topic, Partition: p.Partition}]; isMoving {
-		return count
+// countReplicas takes nil for moves if the cluster does not report them. Then only a partition whose replicas are all in sync is
+// known not to move: a reassignment ends when the new replicas are in sync.
+func countReplicas(topic string, p *kmsg.MetadataResponseTopicPartition, moves map[protocol.TopicPartition]ops.Reassignment) ReplicaCount {
+	if move, isMoving := moves[protocol.TopicPartition{Topic: topic, Partition: p.Partition}]; isMoving {
+		return ReplicaCount{Now: int16(len(move.Origin())), Target: int16(len(move.Target()))}
 	}
 	n := int16(len(p.Replicas))
 	return ReplicaCount{Now: n, Target: n, MayBeLess: moves == nil && len(p.ISR) < len(p.Replicas)}

@@ -174,8 +174,9 @@ func (c *Cluster) readState(ctx context.Context, p parts) (*State, error) {
 }
 
 func (s *State) readTopics(ctx context.Context, a *ops.Admin, isWanted func(string) bool) error {
-	// A reassignment that begins or ends near the listing of topics is in one of the two lists.
-	moves := listMoves(ctx, a)
+	// A reassignment that begins or ends near the listing of topics is in one of the two lists. A team may have permissions
+	// only on its topics, so the lists are optional.
+	moves, _ := ops.ListReassignments(ctx, a.AsClient())
 	m, err := a.AllTopics(ctx)
 	if err != nil {
 		return err
@@ -183,7 +184,7 @@ func (s *State) readTopics(ctx context.Context, a *ops.Admin, isWanted func(stri
 	for _, b := range m.Brokers {
 		s.brokers = append(s.brokers, b.NodeID)
 	}
-	if later := listMoves(ctx, a); moves != nil && later != nil {
+	if later, _ := ops.ListReassignments(ctx, a.AsClient()); moves != nil && later != nil {
 		maps.Copy(moves, later)
 	} else {
 		moves = nil
@@ -270,18 +271,18 @@ func (s *State) readACLs(ctx context.Context, a *ops.Admin) error {
 }
 
 func (s *State) readQuotas(ctx context.Context, a *ops.Admin) error {
-	entries, err := ops.DescribeQuotas(ctx, a.AsClient(), nil, false)
+	entries, err := ops.QuotasOf(ctx, a.AsClient(), nil, false)
 	for _, entry := range entries {
 		var e Entity
-		for _, part := range entry.Entity {
-			e.set(part.Type, part.Name)
+		for kind, name := range entry.Entity {
+			e.set(kind, name)
 		}
 		if len(e.Parts()) != len(entry.Entity) {
 			s.Warnings = append(s.Warnings, "the quotas of an entity with an empty name are left out")
 			continue
 		}
-		for _, v := range entry.Values {
-			s.Quotas[QuotaKey{e, v.Key}] = v.Value
+		for key, value := range entry.Values {
+			s.Quotas[QuotaKey{e, key}] = value
 		}
 	}
 	return err

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -105,19 +105,14 @@ func (c *Client) broker(id int32) timed { return timed{c.Kafka.Broker(int(id)), 
 // metadata, so its partitions are missing from the responses.
 func askEachBroker[T any](ctx context.Context, c *Client,
 	ask func(context.Context, kmsg.Requestor) ([]T, error)) ([]T, error) {
-	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.anyBroker())
+	brokers, err := ops.BrokerIDs(ctx, c.anyBroker())
 	if err != nil {
 		return nil, err
 	}
-	if len(m.Brokers) == 0 {
+	if len(brokers) == 0 {
 		return nil, kerr.BrokerNotAvailable
 	}
-	responses, errs := make([][]T, len(m.Brokers)), make([]error, len(m.Brokers))
-	var asking sync.WaitGroup
-	for i, b := range m.Brokers {
-		asking.Go(func() { responses[i], errs[i] = ask(ctx, c.broker(b.NodeID)) })
-	}
-	asking.Wait()
+	responses, errs := ops.AskEach(brokers, func(id int32) ([]T, error) { return ask(ctx, c.broker(id)) })
 	return slices.Concat(responses...), cmp.Or(errs...)
 }
 

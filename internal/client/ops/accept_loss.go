@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -96,17 +95,13 @@ func (d replicaDamage) describeRepair() string {
 
 // listDamage asks brokers for their damage in the partitions. Brokers of Apache Kafka know of none, but not all may be such brokers.
 func (c *Cluster) listDamage(ctx context.Context, brokers []int32, partitions kadm.TopicsSet) (all []replicaDamage, _ error) {
-	lists, errs := make([][]adminapi.Damage, len(brokers)), make([]error, len(brokers))
-	var asking sync.WaitGroup
-	for i, id := range brokers {
-		asking.Go(func() {
-			for topics := range slices.Chunk(partitions.Topics(), adminapi.MaxTopics) {
-				list, err := adminapi.ListDamage.All(ctx, c.brokerWithID(id), adminapi.Topics{Names: topics})
-				lists[i], errs[i] = append(lists[i], list...), cmp.Or(errs[i], err)
-			}
-		})
-	}
-	asking.Wait()
+	lists, errs := AskEach(brokers, func(id int32) (found []adminapi.Damage, failure error) {
+		for topics := range slices.Chunk(partitions.Topics(), adminapi.MaxTopics) {
+			list, err := adminapi.ListDamage.All(ctx, c.brokerWithID(id), adminapi.Topics{Names: topics})
+			found, failure = append(found, list...), cmp.Or(failure, err)
+		}
+		return found, failure
+	})
 	for i, id := range brokers {
 		if isApache := errors.Is(errs[i], adminapi.ErrNotSupported); errs[i] != nil && !(isApache && slices.Contains(errs, nil)) {
 			return nil, wrapCallError(errs[i], fmt.Sprintf("cannot ask broker %d for its damage", id))

@@ -1,11 +1,13 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -54,12 +56,6 @@ func FormatConfigEntry(c *ConfigEntry) string {
 	return "-"
 }
 
-// FormatConfigValue is [FormatConfigEntry] for a setting of a response.
-func FormatConfigValue(c *kmsg.DescribeConfigsResponseResourceConfig) string {
-	entry := NewConfigEntry(c, false)
-	return FormatConfigEntry(&entry)
-}
-
 // ConfigsRequest returns a request for settings of some resources. Without keys it asks for all settings.
 func ConfigsRequest(kind kmsg.ConfigResourceType, names []string, keys ...string) *kmsg.DescribeConfigsRequest {
 	return &kmsg.DescribeConfigsRequest{Resources: mapSlice(names, func(name string) kmsg.DescribeConfigsRequestResource {
@@ -88,6 +84,15 @@ func (a *Admin) DescribeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRe
 func ReadSettings(ctx context.Context, client Client, kind kmsg.ConfigResourceType, name string, keys ...string) (map[string]string, error) {
 	resources, err := DescribeConfigs(ctx, client, ConfigsRequest(kind, []string{name}, keys...))
 	return valuesOf(resources), err
+}
+
+// SettingsOfAnyBroker is [ReadSettings] for settings in which all brokers should agree.
+func (a *Admin) SettingsOfAnyBroker(ctx context.Context, keys ...string) (map[string]string, error) {
+	brokers, err := BrokerIDs(ctx, a.target)
+	if len(brokers) == 0 {
+		return nil, wrapError(cmp.Or(err, error(kerr.BrokerNotAvailable)), "cannot list brokers")
+	}
+	return ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeBroker, fmt.Sprint(brokers[0]), keys...)
 }
 
 func valuesOf(resources []kmsg.DescribeConfigsResponseResource) map[string]string {

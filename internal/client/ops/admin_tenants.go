@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -36,10 +35,7 @@ func (a *Admin) Tenants(ctx context.Context) ([]Tenant, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(m.Brokers) == 0 {
-		return nil, &Error{Op: "cannot list the tenants", Reason: "the cluster's metadata lists no brokers"}
-	}
-	values, err := ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(m.Brokers[0].NodeID)), config.ProtectedTopicKeys...)
+	values, err := a.SettingsOfAnyBroker(ctx, config.ProtectedTopicKeys...)
 	if err != nil {
 		return nil, err
 	}
@@ -78,12 +74,9 @@ func (a *Admin) AddTenantRules(ctx context.Context, prefix string, rules []strin
 
 // sumTenantFigures adds up what each broker counts for the partitions that it leads and the groups that it coordinates.
 func (a *Admin) sumTenantFigures(ctx context.Context, brokers []int32) (map[string]int64, error) {
-	figures, errs := make([]map[string]int64, len(brokers)), make([]error, len(brokers))
-	var asking sync.WaitGroup
-	for i, id := range brokers {
-		asking.Go(func() { figures[i], errs[i] = adminapi.TenantBytes.Call(ctx, a.Raw.Broker(int(id)), adminapi.None{}) })
-	}
-	asking.Wait()
+	figures, errs := AskEach(brokers, func(id int32) (map[string]int64, error) {
+		return adminapi.TenantBytes.Call(ctx, a.Raw.Broker(int(id)), adminapi.None{})
+	})
 	sums := map[string]int64{}
 	for i, id := range brokers {
 		if err := errs[i]; err != nil && !errors.Is(err, adminapi.ErrNotSupported) {

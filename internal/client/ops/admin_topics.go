@@ -49,7 +49,7 @@ func (t *TopicDescription) addConfigsAndSizes(configs []kmsg.DescribeConfigsResp
 		t.hasConfigs = r.ErrorCode == 0
 		for _, c := range r.Configs {
 			if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
-				t.Configs[c.Name] = FormatConfigValue(&c)
+				t.Configs[c.Name] = FormatConfigEntry(new(NewConfigEntry(&c, false)))
 			}
 		}
 	}
@@ -145,22 +145,17 @@ func (a *Admin) addMirrorStates(ctx context.Context, topics []TopicDescription) 
 // MirrorStates returns the states of the topics that are read-only mirrors. The user needs DescribeConfigs on each of the
 // named topics. Apache Kafka gives none.
 func (a *Admin) MirrorStates(ctx context.Context, topics []string) (map[string]metadata.MirrorState, error) {
+	states, err := callForTopics(ctx, a.target, adminapi.MirrorTopicStates, topics)
 	all := map[string]metadata.MirrorState{}
-	for names := range slices.Chunk(topics, adminapi.MaxTopics) {
-		states, err := adminapi.MirrorTopicStates.Call(ctx, a.target, adminapi.Topics{Names: names})
-		if errors.Is(err, adminapi.ErrNotSupported) {
-			break
-		}
-		if err != nil {
-			return all, wrapCallError(err, "cannot ask which topics are mirrors")
-		}
-		for name, s := range states {
-			if s.State != metadata.MirrorWritable {
-				all[name] = s.State
-			}
+	for name, s := range states {
+		if s.State != metadata.MirrorWritable {
+			all[name] = s.State
 		}
 	}
-	return all, nil
+	if errors.Is(err, adminapi.ErrNotSupported) {
+		return all, nil
+	}
+	return all, wrapCallError(err, "cannot ask which topics are mirrors")
 }
 
 // CheckPartitions returns an error for the first of the wanted partitions that does not exist.

@@ -175,8 +175,8 @@ func PlanTopicDeletion(ctx context.Context, client Client, names []string) (*Top
 // describeForChange returns the live brokers, and those of the topics that exist and that the user may see, with the user's
 // permissions. It reports no error for the others, because the change itself gets the error that tells most.
 func describeForChange(ctx context.Context, client Client, names []string) ([]int32, map[string]kmsg.MetadataResponseTopic, error) {
-	req := &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true,
-		Topics: mapSlice(names, func(name string) kmsg.MetadataRequestTopic { return kmsg.MetadataRequestTopic{Topic: &name} })}
+	req := metadataRequest(names...)
+	req.IncludeTopicAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return nil, nil, wrapError(err, "cannot list topics")

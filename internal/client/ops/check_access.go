@@ -8,17 +8,16 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/protocol/fault"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // This file finds the changes of users and ACLs that lock the nodes or the administrators out.
@@ -35,22 +34,16 @@ type Logins struct {
 // ReadLogins asks each broker. Without DescribeConfigs on the cluster, the result knows nothing, and its checks say so.
 func ReadLogins(ctx context.Context, client Client) *Logins {
 	l := &Logins{enabled: map[string]bool{}, ofNodes: map[string]bool{}}
-	m, err := listBrokers(ctx, client)
+	brokers, err := BrokerIDs(ctx, client)
 	if err != nil || lacksOnCluster(ctx, client, acl.DescribeConfigs) {
 		l.err = cmp.Or(err, errors.New("that needs DescribeConfigs on the cluster"))
 		return l
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(BrokerTimeout, timeForDetails(ctx)))
 	defer cancel()
-	settings, errs := make([]map[string]string, len(m.Brokers)), make([]error, len(m.Brokers))
-	var asking sync.WaitGroup
-	for i, b := range m.Brokers {
-		asking.Go(func() {
-			defer fault.Recover(&errs[i])
-			settings[i], errs[i] = ReadSettings(ctx, client, kmsg.ConfigResourceTypeBroker, fmt.Sprint(b.NodeID))
-		})
-	}
-	asking.Wait()
+	settings, errs := AskEach(brokers, func(id int32) (map[string]string, error) {
+		return ReadSettings(ctx, client, kmsg.ConfigResourceTypeBroker, fmt.Sprint(id))
+	})
 	if !slices.Contains(errs, nil) {
 		l.err = cmp.Or(cmp.Or(errs...), errNoResponse)
 	}

@@ -141,8 +141,7 @@ func CheckSettingKeys(ctx context.Context, client Client, e ConfigEdit) error {
 func isAllBarnabas(ctx context.Context, client Client) bool {
 	brokers := []int32{-1} // the active controller
 	if !usesControllers(client) {
-		m, _ := listBrokers(ctx, client) // after an error no node responds
-		brokers = brokerIDsOf(orZero(m))
+		brokers, _ = BrokerIDs(ctx, client) // after an error no node responds
 	}
 	isOurs, _ := collectReports(client, brokers, func(broker kmsg.Requestor) (bool, error) {
 		versions, err := APIVersionsRequest().RequestWith(ctx, broker)

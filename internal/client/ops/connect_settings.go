@@ -69,7 +69,7 @@ func (l Login) Hints() (hints []string) {
 // FindSASLListener returns the address and the security protocol of a broker's listener for logins, or empty strings. It needs
 // DescribeConfigs on the cluster.
 func FindSASLListener(ctx context.Context, client Client) (address, security string) {
-	m, err := listBrokers(ctx, client)
+	m, err := ListBrokers(ctx, client)
 	if err != nil || len(m.Brokers) == 0 {
 		return "", ""
 	}

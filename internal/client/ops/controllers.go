@@ -3,9 +3,7 @@ package ops
 import (
 	"context"
 	"errors"
-	"maps"
 	"net"
-	"slices"
 	"strconv"
 	"time"
 
@@ -127,20 +125,20 @@ func nodeOfConfigRequest(req kmsg.Request) string {
 
 // MovingState returns a State that has only the partitions that are being reassigned. Controllers serve this request too.
 func (c *Cluster) MovingState(ctx context.Context) (*State, error) {
-	moving, err := c.reassignments(ctx, c.client)
+	moving, err := listReassignments(ctx, c.client, c.timeoutMs)
 	if err != nil {
-		return nil, wrapError(err, "cannot list reassignments")
+		return nil, err
 	}
 	s := &State{}
-	for _, name := range slices.SortedFunc(maps.Keys(moving), compareTopicPartitions) {
+	for _, name := range SortedPartitions(moving) {
 		s.Partitions = append(s.Partitions, Partition{Topic: name.Topic, Partition: name.Partition, Leader: -1, Moving: true,
-			Replicas: moving[name].target, Origin: moving[name].origin})
+			Replicas: moving[name].Target(), Origin: moving[name].Origin()})
 	}
 	return s, nil
 }
 
 // Quorum returns the state of the metadata quorum, or nil if the cluster keeps its metadata in ZooKeeper.
 func (c *Cluster) Quorum(ctx context.Context) (*Quorum, error) {
-	q, err := c.quorum(ctx)
+	q, err := ReadQuorum(ctx, c.client)
 	return q, wrapError(err, "cannot read the state of the metadata quorum")
 }

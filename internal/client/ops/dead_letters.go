@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -42,7 +41,7 @@ func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange
 	if versionsErr == nil && !slices.ContainsFunc(versions.FinalizedFeatures, hasDeadLetters) {
 		return nil, reject("the feature share.version is below 2; see `barnabas cluster features`")
 	}
-	ofBroker, brokerErr := a.readSettingsOfAnyBroker(ctx, deadLetterPrefixKey, deadLetterCreateKey)
+	ofBroker, brokerErr := a.SettingsOfAnyBroker(ctx, deadLetterPrefixKey, deadLetterCreateKey)
 	if prefix := ofBroker[deadLetterPrefixKey]; !strings.HasPrefix(topic, prefix) {
 		return nil, reject("its name must begin with %q (%s)", prefix, deadLetterPrefixKey)
 	}
@@ -64,15 +63,4 @@ func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange
 		}
 	}
 	return warnings, nil
-}
-
-func (a *Admin) readSettingsOfAnyBroker(ctx context.Context, keys ...string) (map[string]string, error) {
-	resp, err := listBrokers(ctx, a.AsClient())
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Brokers) == 0 {
-		return nil, kerr.BrokerNotAvailable
-	}
-	return ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(resp.Brokers[0].NodeID)), keys...)
 }

@@ -155,7 +155,7 @@ func timeForDetails(ctx context.Context) time.Duration {
 // FindDropped returns the records that a cluster loses if each partition keeps only the given offsets, in the order of
 // topic, partition and offset. It is never nil without an error. See [ReadLogFacts] for errors and permissions.
 func FindDropped(ctx context.Context, client Client, kept map[protocol.TopicPartition]metadata.OffsetRange) ([]Dropped, error) {
-	partitions := slices.SortedFunc(maps.Keys(kept), compareTopicPartitions)
+	partitions := SortedPartitions(kept)
 	logs, err := ReadLogFacts(ctx, client, partitions)
 	if err != nil {
 		return nil, err

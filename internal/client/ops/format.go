@@ -8,12 +8,15 @@ import (
 )
 
 // FormatIDs formats ids for a message: "1,2", or "-" if there are none.
-func FormatIDs(ids []int32) string {
+func FormatIDs(ids []int32) string { return cmp.Or(JoinIDs(ids, ","), "-") }
+
+// JoinIDs puts a separator between ids.
+func JoinIDs(ids []int32, separator string) string {
 	texts := make([]string, len(ids))
 	for i, id := range ids {
 		texts[i] = strconv.Itoa(int(id))
 	}
-	return cmp.Or(strings.Join(texts, ","), "-")
+	return strings.Join(texts, separator)
 }
 
 // FormatSize formats a number of bytes for a message, as in "1.5 GiB". A negative number means unknown, and yields "-".

@@ -100,9 +100,7 @@ func (e *BrokerError) Unwrap() error { return e.Err }
 // CheckCoordinators returns an error if it finds that some groups have no coordinator. [ListGroups] does not ask a fenced broker.
 // If no other broker could take over its groups, the list lacks them although each request has succeeded.
 func CheckCoordinators(ctx context.Context, client Client) error {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.EndpointType, req.IncludeFencedBrokers = 1, true
-	cluster, err := request[*kmsg.DescribeClusterResponse](ctx, client, req)
+	cluster, err := DescribeCluster(ctx, client)
 	if err != nil || !slices.ContainsFunc(cluster.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.IsFenced }) {
 		return nil //nolint:nilerr // Old brokers lack this request, and their lists are still useful.
 	}

@@ -40,22 +40,14 @@ func FindSilent(ctx context.Context, client Client, brokers []int32) Unreported 
 	return unreported
 }
 
-// readIncidents sets Incidents, IncidentsErr and Unreported.
-func (c *Cluster) readIncidents(ctx context.Context, s *State) {
-	var live []int32
-	for _, b := range s.Brokers {
-		if b.Live {
-			live = append(live, b.ID)
-		}
+// Incidents is [ReadIncidents] for the live ones of some brokers, with the lists of those that have sent one. It fails only if no
+// broker has, and not all of them are Apache Kafka's.
+func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) (map[int32][]incident.Incident, Unreported, error) {
+	lists, unreported := ReadIncidents(ctx, directClient{c.client, c, &State{Brokers: brokers}}, LiveIDs(brokers))
+	if len(lists) == 0 && len(unreported) > 0 {
+		return nil, nil, unreported[slices.Min(slices.Collect(maps.Keys(unreported)))]
 	}
-	lists, unreported := ReadIncidents(ctx, directClient{c.client, c, s}, live)
-	s.Incidents = incident.Merge(lists)
-	silent := slices.Sorted(maps.Keys(unreported))
-	if len(lists) == 0 && len(silent) > 0 {
-		s.IncidentsErr = unreported[silent[0]]
-		return
-	}
-	s.Unreported = silent
+	return lists, unreported, nil
 }
 
 // directClient reaches the brokers of a state by their addresses; see [Cluster.At].
@@ -73,3 +65,16 @@ func (c directClient) RequestBroker(ctx context.Context, id int32, req kmsg.Requ
 	}
 	return broker.Request(ctx, req)
 }
+
+// Differing returns the brokers whose settings differ from the cluster's.
+func (s *State) Differing() (ids []int32) {
+	for _, i := range s.Incidents {
+		if i.Kind == incident.KindSettings && i.Broker != nil {
+			ids = append(ids, *i.Broker)
+		}
+	}
+	return ids
+}
+
+// Excluded returns the brokers to which balancing and draining give no replicas.
+func (s *State) Excluded() []int32 { return slices.Concat(s.Drained, s.Cordoned, s.Differing()) }

@@ -94,7 +94,7 @@ func deniedProbes(ctx context.Context, client Client, probes []topicProbe) (deni
 		for _, p := range some {
 			covers[p.name] = p.covers
 		}
-		topics, err := describeTopics(ctx, client, slices.Collect(maps.Keys(covers)))
+		topics, err := LookUpTopics(ctx, client, slices.Collect(maps.Keys(covers)))
 		if err != nil {
 			return nil, err
 		}

@@ -2,12 +2,12 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 )
@@ -19,9 +19,6 @@ type BrokerLatency struct {
 	Err error `json:"-"`
 }
 
-// ErrBrokerDown is the error of a broker that was not asked.
-var ErrBrokerDown = errors.New("it is down or does not respond")
-
 // Latencies asks each broker where its time goes.
 func (c *Cluster) Latencies(ctx context.Context) ([]BrokerLatency, error) {
 	brokers, _, err := c.listAndProbeBrokers(ctx, nil)
@@ -30,29 +27,17 @@ func (c *Cluster) Latencies(ctx context.Context) ([]BrokerLatency, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
+	reports, errs := AskLive(c, brokers, func(broker kmsg.Requestor) (adminapi.LatencyReport, error) {
+		return adminapi.Latency.Call(ctx, broker, adminapi.None{})
+	})
 	all := make([]BrokerLatency, len(brokers))
-	var asking sync.WaitGroup
 	for i, b := range brokers {
-		all[i].Broker = b.ID
-		asking.Go(func() { all[i].LatencyReport, all[i].Err = c.latencyOf(ctx, b) })
+		all[i] = BrokerLatency{Broker: b.ID, Err: errs[i]}
+		if errs[i] == nil {
+			all[i].LatencyReport = &reports[i]
+		}
 	}
-	asking.Wait()
 	return all, nil
-}
-
-func (c *Cluster) latencyOf(ctx context.Context, b Broker) (*adminapi.LatencyReport, error) {
-	if !b.Live {
-		return nil, ErrBrokerDown
-	}
-	broker, err := c.At(b.Address)
-	if err != nil {
-		return nil, err
-	}
-	report, err := adminapi.Latency.Call(ctx, broker, adminapi.None{})
-	if err != nil {
-		return nil, err
-	}
-	return &report, nil
 }
 
 // MainRequests returns the entries of the APIs that carry records, offsets and transactions, and of all that have had errors.

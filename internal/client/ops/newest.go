@@ -1,13 +1,11 @@
 package ops
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
 	"slices"
 	"strconv"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,7 +26,7 @@ func (c *Cluster) NewestTopics(ctx context.Context) (*kmsg.MetadataResponse, err
 }
 
 func (c *Cluster) newestBroker(ctx context.Context) (kmsg.Requestor, error) {
-	quorum, err := c.quorum(ctx)
+	quorum, err := ReadQuorum(ctx, c.client)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return c.client, nil
 	}
@@ -59,15 +57,8 @@ func (c *Cluster) listAndProbeBrokers(ctx context.Context, quorum *Quorum) ([]Br
 	versions := map[int32]int64{} // metadata version by broker id; -1 if the broker does not respond
 	var newest kmsg.Requestor = c.client
 	for asked := int32(-1); ; {
-		req := kmsg.NewPtrDescribeClusterRequest()
-		req.IncludeFencedBrokers = true
-		req.EndpointType = 1
-		resp, err := newest.Request(ctx, req)
+		list, err := DescribeCluster(ctx, newest)
 		if err != nil {
-			return nil, nil, wrapError(err, "cannot list brokers")
-		}
-		list := resp.(*kmsg.DescribeClusterResponse)
-		if err := ResponseError(list.ErrorCode, list.ErrorMessage, "cannot list brokers"); err != nil {
 			return nil, nil, err
 		}
 		c.fetchMetadataVersions(ctx, list.Brokers, versions)
@@ -90,29 +81,24 @@ func (c *Cluster) listAndProbeBrokers(ctx context.Context, quorum *Quorum) ([]Br
 func (c *Cluster) fetchMetadataVersions(ctx context.Context, brokers []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, b := range brokers {
-		mu.Lock()
+	unasked := slices.DeleteFunc(slices.Clone(brokers), func(b kmsg.DescribeClusterResponseBroker) bool {
 		_, known := versions[b.NodeID]
-		mu.Unlock()
-		if b.IsFenced || known {
-			continue
+		return b.IsFenced || known
+	})
+	responses, errs := AskEach(unasked, func(b kmsg.DescribeClusterResponseBroker) (*kmsg.ApiVersionsResponse, error) {
+		broker, err := c.At(brokerAddress(&b))
+		if err != nil {
+			return nil, err
 		}
-		wg.Go(func() {
-			version := int64(-1)
-			if broker, err := c.At(brokerAddress(&b)); err == nil {
-				if resp, err := broker.Request(ctx, APIVersionsRequest()); err == nil {
-					// Both Apache's brokers and ours report their metadata offset in this field.
-					version = max(0, resp.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch)
-				}
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			versions[b.NodeID] = version
-		})
+		return APIVersionsRequest().RequestWith(ctx, broker)
+	})
+	for i, b := range unasked {
+		versions[b.NodeID] = -1
+		if errs[i] == nil {
+			// Both Apache's brokers and ours report their metadata offset in this field.
+			versions[b.NodeID] = max(0, responses[i].FinalizedFeaturesEpoch)
+		}
 	}
-	wg.Wait()
 }
 
 // brokerWithNewestMetadata returns the broker with the highest version, preferring the lowest id in a tie. It returns -1 if no broker
@@ -135,25 +121,7 @@ func brokersOf(list []kmsg.DescribeClusterResponseBroker, versions map[int32]int
 	brokers := make([]Broker, len(list))
 	for i, b := range list {
 		version, asked := versions[b.NodeID]
-		brokers[i] = Broker{ID: b.NodeID, Address: brokerAddress(&b), Live: !b.IsFenced && asked && version >= 0}
-		if b.Rack != nil {
-			brokers[i].Rack = *b.Rack
-		}
+		brokers[i] = Broker{ID: b.NodeID, Address: brokerAddress(&b), Rack: orEmpty(b.Rack), Live: !b.IsFenced && asked && version >= 0}
 	}
 	return brokers
-}
-
-// allTopics asks for the metadata of all topics.
-func allTopics(ctx context.Context, from kmsg.Requestor) (*kmsg.MetadataResponse, error) {
-	resp, err := from.Request(ctx, kmsg.NewPtrMetadataRequest())
-	if err != nil {
-		return nil, wrapError(err, "cannot list topics")
-	}
-	m := resp.(*kmsg.MetadataResponse)
-	for _, t := range m.Topics {
-		if err := kerr.ErrorForCode(t.ErrorCode); err != nil || t.Topic == nil {
-			return nil, wrapError(cmp.Or(err, errNoResponse), "cannot read a topic")
-		}
-	}
-	return m, nil
 }

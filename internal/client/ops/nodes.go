@@ -21,7 +21,7 @@ type Nodes struct {
 func (a *Admin) Nodes(ctx context.Context) (*Nodes, error) {
 	limited, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
-	quorum, err := a.cluster.quorum(limited)
+	quorum, err := ReadQuorum(limited, a.cluster.client)
 	n := &Nodes{QuorumErr: err, Newest: new(*a)}
 	if n.Brokers, n.Newest.target, err = a.cluster.listAndProbeBrokers(ctx, quorum); err != nil {
 		return nil, err
@@ -34,15 +34,6 @@ func (a *Admin) Nodes(ctx context.Context) (*Nodes, error) {
 		}
 	}
 	return n, nil
-}
-
-// listBrokers returns metadata without topics.
-func listBrokers(ctx context.Context, client Client) (*kmsg.MetadataResponse, error) {
-	return request[*kmsg.MetadataResponse](ctx, client, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
-}
-
-func brokerIDsOf(m *kmsg.MetadataResponse) []int32 {
-	return mapSlice(m.Brokers, func(b kmsg.MetadataResponseBroker) int32 { return b.NodeID })
 }
 
 // RemoveVoter removes a node from the metadata quorum.

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // The timestamps with which [ListOffsets] asks for the log start offset and for the high watermark.
@@ -25,6 +27,7 @@ type ListedOffset struct {
 	Offset      int64 // -1 if Err is set, or if all records are older than the timestamp
 	TimestampMs int64 // of the record at Offset, after a lookup by time; otherwise -1
 	Err         error
+	Version     int16 // of the response; old brokers take the newer negative timestamps for times
 
 	leader int32 // the broker that has responded
 }
@@ -52,6 +55,9 @@ func listOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
 	req.IsolationLevel = isolation
+	if c, isAdmin := client.(adminClient); isAdmin {
+		req.TimeoutMillis = c.admin.TimeoutMs // for a lookup in the object store
+	}
 	for _, name := range slices.SortedFunc(slices.Values(partitions), compareTopicPartitions) {
 		listed[name] = ListedOffset{Offset: -1, TimestampMs: -1, Err: errNoResponse}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name.Topic {
@@ -73,8 +79,9 @@ func listOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 		}
 		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
 			for _, p := range t.Partitions {
-				o := ListedOffset{Offset: p.Offset, TimestampMs: p.Timestamp, Err: kerr.ErrorForCode(p.ErrorCode), leader: shard.Meta.NodeID}
-				if o.Err == nil && o.Offset < 0 && timestamp < 0 { // every log has a start and an end
+				o := ListedOffset{Offset: p.Offset, TimestampMs: p.Timestamp, Err: kerr.ErrorForCode(p.ErrorCode), Version: shard.Resp.GetVersion(),
+					leader: shard.Meta.NodeID}
+				if o.Err == nil && o.Offset < 0 && (timestamp == EarliestOffset || timestamp == LatestOffset) { // every log has a start and an end
 					o.Err = errNoResponse
 				}
 				if o.Err != nil {
@@ -103,37 +110,7 @@ func compareTopicPartitions(a, b protocol.TopicPartition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
-// PartitionsOf returns all partitions of the topics. It leaves out topics that do not exist.
-func PartitionsOf(ctx context.Context, client Client, topics []string) ([]protocol.TopicPartition, error) {
-	described, err := describeTopics(ctx, client, topics)
-	if err != nil {
-		return nil, wrapError(err, "cannot list topics")
-	}
-	var all []protocol.TopicPartition
-	for _, t := range described {
-		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return nil, wrapError(err, "cannot read topic %s", orEmpty(t.Topic))
-		}
-		for _, p := range t.Partitions {
-			all = append(all, protocol.TopicPartition{Topic: orEmpty(t.Topic), Partition: p.Partition})
-		}
-	}
-	return all, nil
-}
-
-// describeTopics returns the metadata of the named topics. It creates none.
-func describeTopics(ctx context.Context, client Client, names []string) ([]kmsg.MetadataResponseTopic, error) {
-	if len(names) == 0 {
-		return nil, nil // a request without names would return all topics
-	}
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	for _, name := range names {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-	resp, err := request[*kmsg.MetadataResponse](ctx, client, req)
-	if err != nil {
-		return nil, err
-	}
-	return resp.Topics, nil
+// SortedPartitions returns the keys of a map in the order of topic and number.
+func SortedPartitions[T any](m map[protocol.TopicPartition]T) []protocol.TopicPartition {
+	return slices.SortedFunc(maps.Keys(m), compareTopicPartitions)
 }

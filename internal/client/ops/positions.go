@@ -16,13 +16,9 @@ func DescribeGroupsBeyond(ctx context.Context, client Client, question adminapi.
 	if len(question.Ends) == 0 {
 		return nil
 	}
-	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
+	brokers, err := BrokerIDs(ctx, client)
 	if err != nil {
 		return []string{warning + err.Error()}
-	}
-	var brokers []int32
-	for _, b := range m.Brokers {
-		brokers = append(brokers, b.NodeID)
 	}
 	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) ([]adminapi.GroupNote, error) {
 		return adminapi.GroupsBeyondEnds.All(ctx, broker, question)

@@ -40,10 +40,10 @@ func (c mixedCluster) RequestBroker(_ context.Context, id int32, _ kmsg.Request)
 }
 
 func TestMixedClusterOnZooKeeperHasNoQuorum(t *testing.T) {
-	if q, err := NewCluster(mixedCluster{}, 0, nil).quorum(t.Context()); q != nil || err != nil {
+	if q, err := ReadQuorum(t.Context(), mixedCluster{}); q != nil || err != nil {
 		t.Errorf("the controller lacks the API: %v, %v", q, err)
 	}
-	if _, err := NewCluster(mixedCluster{controllerHasAPI: true}, 0, nil).quorum(t.Context()); !errors.Is(err, errRequestNotSent) {
+	if _, err := ReadQuorum(t.Context(), mixedCluster{controllerHasAPI: true}); !errors.Is(err, errRequestNotSent) {
 		t.Errorf("the request fails for another reason: %v", err)
 	}
 }
@@ -56,7 +56,7 @@ func (startingCluster) RequestSharded(context.Context, kmsg.Request) []kgo.Respo
 }
 
 func TestUnknownControllerIsRetriable(t *testing.T) {
-	_, err := NewCluster(startingCluster{}, 0, nil).quorum(t.Context())
+	_, err := ReadQuorum(t.Context(), startingCluster{})
 	if !errors.Is(err, errRequestNotSent) || !kerr.IsRetriable(err) {
 		t.Errorf("the error is %v, so --wait would end at once", err)
 	}

@@ -68,29 +68,38 @@ func (c *Cluster) Reassign(ctx context.Context, moves []Move) error {
 	return errors.Join(errs...)
 }
 
-// ongoingReassignment holds the original and the target replicas of a partition that is being reassigned.
-type ongoingReassignment struct{ origin, target []int32 }
+// Reassignment is the running reassignment of a partition.
+type Reassignment struct {
+	Replicas         []int32 // both the old and the new ones
+	Adding, Removing []int32
+}
 
-// reassignments returns the partitions that are being reassigned.
-func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map[protocol.TopicPartition]ongoingReassignment, error) {
-	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.TimeoutMillis = c.timeoutMs
-	raw, err := newest.Request(ctx, req)
+// Origin returns the replicas before the reassignment.
+func (r Reassignment) Origin() []int32 { return Without(r.Replicas, r.Adding) }
+
+// Target returns the replicas after the reassignment.
+func (r Reassignment) Target() []int32 { return Without(r.Replicas, r.Removing) }
+
+// ListReassignments returns the partitions that are being reassigned. The result is nil only with an error.
+func ListReassignments(ctx context.Context, client Client) (map[protocol.TopicPartition]Reassignment, error) {
+	return listReassignments(ctx, client, changeTimeoutMs(client))
+}
+
+func listReassignments(ctx context.Context, from kmsg.Requestor, timeoutMs int32) (map[protocol.TopicPartition]Reassignment, error) {
+	resp, err := (&kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: timeoutMs}).RequestWith(ctx, from)
 	if err != nil {
+		return nil, wrapError(err, "cannot list reassignments")
+	}
+	if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments"); err != nil {
 		return nil, err
 	}
-	resp := raw.(*kmsg.ListPartitionReassignmentsResponse)
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return nil, err
-	}
-	targets := map[protocol.TopicPartition]ongoingReassignment{}
+	moving := map[protocol.TopicPartition]Reassignment{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			targets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ongoingReassignment{Without(p.Replicas, p.AddingReplicas),
-				Without(p.Replicas, p.RemovingReplicas)}
+			moving[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = Reassignment{p.Replicas, p.AddingReplicas, p.RemovingReplicas}
 		}
 	}
-	return targets, nil
+	return moving, nil
 }
 
 // Elect sends ElectLeaders requests for the partitions. kind is the request's election type: 0 for preferred leaders, 1 for

@@ -3,8 +3,6 @@ package ops
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,15 +14,11 @@ import (
 // RemoteSummaries returns a summary of each tiered topic's data in the object store, by topic name. A broker of Apache Kafka does not
 // support the call; the map is then empty, and there is no error.
 func RemoteSummaries(ctx context.Context, broker kmsg.Requestor, topics []string) (map[string]*metadata.RemoteSummary, error) {
-	all := map[string]*metadata.RemoteSummary{}
-	for names := range slices.Chunk(topics, adminapi.MaxTopics) {
-		summaries, err := adminapi.RemoteSummaries.Call(ctx, broker, adminapi.Topics{Names: names})
-		if err != nil && !errors.Is(err, adminapi.ErrNotSupported) {
-			return all, wrapCallError(err, "cannot read what the object store has")
-		}
-		maps.Copy(all, summaries)
+	all, err := callForTopics(ctx, broker, adminapi.RemoteSummaries, topics)
+	if errors.Is(err, adminapi.ErrNotSupported) {
+		return all, nil
 	}
-	return all, nil
+	return all, wrapCallError(err, "cannot read what the object store has")
 }
 
 // FormatMetadataSnapshotAge returns a text such as "12s ago".

@@ -263,7 +263,7 @@ func commitOnce(ctx context.Context, client Client, group string, changes []Offs
 	}
 
 	// Since version 10, requests and responses name topics by id. The request gets both, for any version.
-	topics, err := describeTopics(ctx, client, slices.Sorted(maps.Keys(byTopic)))
+	topics, err := LookUpTopics(ctx, client, slices.Sorted(maps.Keys(byTopic)))
 	if err != nil {
 		return failAll(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"net/url"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -17,23 +16,12 @@ import (
 // PreviewTopic asks whether the cluster would create a topic, and returns the settings that it would have, with the defaults. Brokers
 // before 2.4 report none.
 func (a *Admin) PreviewTopic(ctx context.Context, name string, partitions int32, replicas int16, own map[string]string) (map[string]string, error) {
-	asked := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: replicas}
+	t := &NewTopic{Name: name, Partitions: partitions, Replicas: replicas}
 	for key, value := range own {
-		asked.Configs = append(asked.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+		t.Configs = append(t.Configs, [2]string{key, value})
 	}
-	req := &kmsg.CreateTopicsRequest{TimeoutMillis: a.TimeoutMs, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{asked}}
-	resp, err := Request[*kmsg.CreateTopicsResponse](ctx, a, req)
-	if err == nil && len(resp.Topics) != 1 {
-		err = errNoResponse
-	}
-	if err != nil {
-		return nil, wrapError(err, "cannot create topic %s", name)
-	}
-	result, settings := resp.Topics[0], map[string]string{}
-	for _, c := range result.Configs {
-		settings[c.Name] = orEmpty(c.Value)
-	}
-	return settings, ResponseError(result.ErrorCode, result.ErrorMessage, "cannot create topic %s", name)
+	errs := CreateTopics(ctx, a.AsClient(), []*NewTopic{t}, true)
+	return t.Effective, errs[0]
 }
 
 // CommitWithMetadata commits offsets of one topic for a group without members. Unlike a reset, it keeps the metadata that the

@@ -224,7 +224,7 @@ func describeLoss(ctx context.Context, client Client, limits map[protocol.TopicP
 	if len(limits) == 0 {
 		return loss, nil
 	}
-	partitions := slices.SortedFunc(maps.Keys(limits), compareTopicPartitions)
+	partitions := SortedPartitions(limits)
 	logs, err := ReadLogFacts(ctx, client, partitions)
 	if err != nil {
 		return loss, err

@@ -149,18 +149,14 @@ func readRetentionChanges(ctx context.Context, client Client, edits []ConfigEdit
 		return nil, nil, errors.New("only brokers know the records: use --bootstrap-server")
 	}
 	ofTopics, ofBrokers := map[string][]ConfigEdit{}, []ConfigEdit{}
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
 	for _, e := range edits {
 		if e.Kind != kmsg.ConfigResourceTypeTopic {
 			ofBrokers = append(ofBrokers, e)
 			continue
 		}
-		if ofTopics[e.Name] == nil {
-			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &e.Name})
-		}
 		ofTopics[e.Name] = append(ofTopics[e.Name], e)
 	}
+	req := metadataRequest(slices.Sorted(maps.Keys(ofTopics))...)
 	if slices.ContainsFunc(ofBrokers, ConfigEdit.canLoseRecords) {
 		req.Topics = nil // all
 	}
@@ -193,12 +189,9 @@ func readRetentionChanges(ctx context.Context, client Client, edits []ConfigEdit
 
 	ctx, cancel := context.WithTimeout(ctx, timeForDetails(ctx)) // a broker may hang
 	defer cancel()
-	views, errs := make([]map[string]retentionChange, len(m.Brokers)), make([]error, len(m.Brokers))
-	var asking sync.WaitGroup
-	for i, b := range m.Brokers {
-		asking.Go(func() { views[i], errs[i] = readChangesAt(ctx, client, b.NodeID, topics, ofTopics, ofBrokers) })
-	}
-	asking.Wait()
+	views, errs := AskEach(brokerIDsOf(m), func(id int32) (map[string]retentionChange, error) {
+		return readChangesAt(ctx, client, id, topics, ofTopics, ofBrokers)
+	})
 	changes := map[string]retentionChange{}
 	for _, topic := range topics {
 		var seen []retentionChange

@@ -3,12 +3,11 @@ package ops
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // SetSizes records the size of each partition, for the plans that take sizes into account.
@@ -45,31 +44,22 @@ func LargestReplicas(replicas map[protocol.TopicPartition]map[int32]int64) map[p
 func (c *Cluster) ReplicaSizes(ctx context.Context) (sizes map[protocol.TopicPartition]map[int32]int64, room map[int32][]int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
-	sizes, room = map[protocol.TopicPartition]map[int32]int64{}, map[int32][]int64{}
-	for _, shard := range c.client.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
-		if shard.Err != nil {
-			continue // the broker is unreachable
+	brokers, _ := BrokerIDs(ctx, c.client) // after an error no broker responds
+	dirs, unreported := ReadLogDirs(ctx, c.client, brokers, nil)
+	for _, err := range unreported {
+		if rejection, isResponse := errors.AsType[*Error](err); isResponse {
+			return nil, nil, rejection
 		}
-		resp := shard.Resp.(*kmsg.DescribeLogDirsResponse)
-		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, nil, wrapError(err, "cannot read log directories")
-		}
-		for _, dir := range resp.Dirs {
+	}
+	room = map[int32][]int64{}
+	for id := range dirs {
+		for _, dir := range dirs[id] {
 			if dir.ErrorCode == 0 && dir.UsableBytes >= 0 {
-				room[shard.Meta.NodeID] = append(room[shard.Meta.NodeID], dir.UsableBytes)
-			}
-			for _, t := range dir.Topics {
-				for _, p := range t.Partitions {
-					name := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
-					if sizes[name] == nil {
-						sizes[name] = map[int32]int64{}
-					}
-					sizes[name][shard.Meta.NodeID] = max(sizes[name][shard.Meta.NodeID], p.Size)
-				}
+				room[id] = append(room[id], dir.UsableBytes)
 			}
 		}
 	}
-	return sizes, room, nil
+	return dirs.ReplicaSizes(), room, nil
 }
 
 // BytesLeft returns how many bytes the out-of-sync replicas of the partitions must still copy to reach the size of the

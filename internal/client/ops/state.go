@@ -3,15 +3,15 @@ package ops
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // State is a snapshot of a cluster's brokers, partitions and metadata quorum.
@@ -60,21 +60,6 @@ func (p *Partition) Name() protocol.TopicPartition {
 	return protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}
 }
 
-// Quorum describes the Raft quorum that stores the metadata.
-type Quorum struct {
-	Leader int32 // -1 if there is no leader
-	Voters []Voter
-	// Observers has the directory ids of the nodes that copy the metadata and do not vote, by node id.
-	Observers map[int32][16]byte
-}
-
-// Voter is a node that votes in the metadata quorum.
-type Voter struct {
-	ID          int32
-	DirectoryID [16]byte
-	InSync      bool // the voter has caught up with the metadata log within the last incident.VoterLag
-}
-
 // BrokerTimeout is the timeout for requests to a broker that may be down.
 const BrokerTimeout = 3 * time.Second
 
@@ -108,6 +93,16 @@ func (s *State) IsLive(id int32) bool {
 	return b != nil && b.Live
 }
 
+// LiveIDs returns the ids of the brokers that are live.
+func LiveIDs(brokers []Broker) (ids []int32) {
+	for _, b := range brokers {
+		if b.Live {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
 // State reads the State from the broker that has the newest metadata.
 func (c *Cluster) State(ctx context.Context) (*State, error) {
 	s, err := c.StateToShow(ctx)
@@ -122,14 +117,15 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 func (c *Cluster) StateToShow(ctx context.Context) (*State, error) {
 	s := &State{}
 	var err error
-	if s.Quorum, err = c.quorum(ctx); err != nil {
+	if s.Quorum, err = ReadQuorum(ctx, c.client); err != nil {
 		return nil, wrapError(err, "cannot read the state of the metadata quorum")
 	}
 	var newest kmsg.Requestor
 	if s.Brokers, newest, err = c.listAndProbeBrokers(ctx, s.Quorum); err != nil {
 		return nil, err
 	}
-	c.readIncidents(ctx, s)
+	lists, unreported, err := c.Incidents(ctx, s.Brokers)
+	s.Incidents, s.Unreported, s.IncidentsErr = incident.Merge(lists), slices.Sorted(maps.Keys(unreported)), err
 	s.Cordoned = c.cordonedBrokers(ctx, s.Brokers)
 	if err := c.readPartitions(ctx, newest, s); err != nil {
 		return nil, err
@@ -171,71 +167,6 @@ func (c *Cluster) FindOffline(ctx context.Context, s *State) error {
 	return nil
 }
 
-// quorum returns the state of the metadata quorum, or nil if the cluster does not support DescribeQuorum.
-func (c *Cluster) quorum(ctx context.Context) (*Quorum, error) {
-	req := kmsg.NewPtrDescribeQuorumRequest()
-	if served, err := c.servesAPI(ctx, req.Key()); err != nil || !served {
-		return nil, err
-	}
-	topic := kmsg.NewDescribeQuorumRequestTopic()
-	topic.Topic = "__cluster_metadata"
-	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
-	req.Topics = append(req.Topics, topic)
-	shards := c.client.RequestSharded(ctx, req)
-	if len(shards) == 0 {
-		return nil, errNoResponse
-	}
-	resp, _ := shards[0].Resp.(*kmsg.DescribeQuorumResponse)
-	err := shards[0].Err
-	switch asked := shards[0].Meta.NodeID; {
-	case err == nil:
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	case asked == -1: // the brokers know no controller, as during an election on ZooKeeper; the client's own error has no code
-		err = fmt.Errorf("%w: %w", kerr.BrokerNotAvailable, err)
-	case lacksAPI(ctx, c.client, asked, req.Key()):
-		// On ZooKeeper our brokers list the API and Apache Kafka's do not, and the two requests may reach one of each.
-		err = kerr.UnsupportedVersion
-	}
-	if errors.Is(err, kerr.UnsupportedVersion) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	q := &Quorum{Leader: -1}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, err
-			}
-			q.Leader, q.Observers = p.LeaderID, map[int32][16]byte{}
-			for _, o := range p.Observers {
-				q.Observers[o.ReplicaID] = o.ReplicaDirectoryID
-			}
-			now := int64(-1)
-			for _, v := range p.CurrentVoters {
-				if v.ReplicaID == p.LeaderID {
-					now = v.LastCaughtUpTimestamp
-				}
-			}
-			for _, v := range p.CurrentVoters {
-				q.Voters = append(q.Voters, Voter{ID: v.ReplicaID, DirectoryID: v.ReplicaDirectoryID,
-					InSync: v.ReplicaID == p.LeaderID || (v.LastCaughtUpTimestamp >= 0 && now-v.LastCaughtUpTimestamp < incident.VoterLag.Milliseconds())})
-			}
-		}
-	}
-	return q, nil
-}
-
-// servesAPI reports whether the cluster supports the API with the given key.
-func (c *Cluster) servesAPI(ctx context.Context, key int16) (bool, error) {
-	resp, err := request[*kmsg.ApiVersionsResponse](ctx, c.client, APIVersionsRequest())
-	if err != nil {
-		return false, err
-	}
-	return hasAPI(resp, key), nil
-}
-
 // APIVersionsRequest returns an ApiVersions request that names this program.
 func APIVersionsRequest() *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
@@ -248,9 +179,9 @@ func (c *Cluster) readPartitions(ctx context.Context, newest kmsg.Requestor, s *
 	// Reassignments are listed before and after the topics. With only one listing, a reassignment that starts or ends
 	// between the two requests could be missed, and its partition would seem to have both the old and the new replicas
 	// permanently.
-	targets, err := c.reassignments(ctx, newest)
+	targets, err := listReassignments(ctx, newest, c.timeoutMs)
 	if err != nil {
-		return wrapError(err, "cannot list reassignments")
+		return err
 	}
 	m, err := allTopics(ctx, newest)
 	if err != nil {
@@ -268,16 +199,16 @@ func (c *Cluster) readPartitions(ctx context.Context, newest kmsg.Requestor, s *
 		return err
 	}
 	s.MinISRErr = denial
-	later, err := c.reassignments(ctx, newest)
+	later, err := listReassignments(ctx, newest, c.timeoutMs)
 	if err != nil {
-		return wrapError(err, "cannot list reassignments")
+		return err
 	}
 	maps.Copy(targets, later)
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
 			out := Partition{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR}
-			if target, ok := targets[protocol.TopicPartition{Topic: *t.Topic, Partition: p.Partition}]; ok {
-				out.Moving, out.Replicas, out.Origin = true, target.target, target.origin
+			if move, ok := targets[protocol.TopicPartition{Topic: *t.Topic, Partition: p.Partition}]; ok {
+				out.Moving, out.Replicas, out.Origin = true, move.Target(), move.Origin()
 			}
 			out.MinISR = min(minISR[*t.Topic], len(out.Replicas))
 			if out.Moving { // the replicas that are being added do not count yet
@@ -293,24 +224,4 @@ func (c *Cluster) readPartitions(ctx context.Context, newest kmsg.Requestor, s *
 // Without returns the elements of the first list that are not in the second.
 func Without(ids, out []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(out, id) })
-}
-
-// Role returns the role of a node in the metadata quorum: leader, voter, or behind for a voter that is not in sync. It
-// returns "" if the node does not vote or q is nil.
-func (q *Quorum) Role(id int32) string {
-	if q == nil {
-		return ""
-	}
-	for _, v := range q.Voters {
-		switch {
-		case v.ID != id:
-		case id == q.Leader:
-			return "leader"
-		case v.InSync:
-			return "voter"
-		default:
-			return "behind"
-		}
-	}
-	return ""
 }

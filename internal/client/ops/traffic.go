@@ -3,66 +3,15 @@ package ops
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
-	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
-
-// Unreported has the errors of the brokers that have sent no report, by id.
-type Unreported map[int32]error
-
-// Err returns the error of the broker with the lowest id, or nil.
-func (u Unreported) Err() error {
-	if len(u) == 0 {
-		return nil
-	}
-	ids := slices.Sorted(maps.Keys(u))
-	return fmt.Errorf("no report from %s %s: %w", Plural(len(ids), "broker"), FormatIDs(ids), u[ids[0]])
-}
-
-// timedRequestor sends requests to one broker, and limits the wait for each.
-type timedRequestor struct {
-	client  Client
-	id      int32
-	timeout time.Duration
-}
-
-// Request implements kmsg.Requestor.
-func (r timedRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	return r.client.RequestBroker(ctx, r.id, req)
-}
-
-// collectReports calls ask for all brokers at once.
-func collectReports[T any](client Client, brokers []int32, ask func(kmsg.Requestor) (T, error)) (map[int32]T, Unreported) {
-	results, errs := make([]T, len(brokers)), make([]error, len(brokers))
-	var asking sync.WaitGroup
-	for i, id := range brokers {
-		asking.Go(func() {
-			defer fault.Recover(&errs[i])
-			results[i], errs[i] = ask(timedRequestor{client, id, BrokerTimeout})
-		})
-	}
-	asking.Wait()
-	reports, unreported := map[int32]T{}, Unreported{}
-	for i, id := range brokers {
-		if errs[i] != nil {
-			unreported[id] = errs[i]
-		} else {
-			reports[id] = results[i]
-		}
-	}
-	return reports, unreported
-}
 
 // ListClients returns the clients of the brokers whose name or software contains a text, the busiest first.
 func ListClients(ctx context.Context, client Client, brokers []int32, text string) ([]trafficapi.Client, Unreported) {
@@ -79,15 +28,7 @@ func ListClients(ctx context.Context, client Client, brokers []int32, text strin
 // TopicTraffic returns the reports of the brokers, by topic.
 func TopicTraffic(ctx context.Context, client Client, brokers []int32, topics []string) (map[string]trafficapi.Reports, Unreported) {
 	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) (map[string]trafficapi.Topic, error) {
-		all := map[string]trafficapi.Topic{}
-		for names := range slices.Chunk(topics, adminapi.MaxTopics) {
-			some, err := adminapi.TopicTraffic.Call(ctx, broker, adminapi.Topics{Names: names})
-			if err != nil {
-				return nil, err
-			}
-			maps.Copy(all, some)
-		}
-		return all, nil
+		return callForTopics(ctx, broker, adminapi.TopicTraffic, topics)
 	})
 	byTopic := map[string]trafficapi.Reports{}
 	for id, report := range reports {

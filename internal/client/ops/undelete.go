@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -81,15 +80,7 @@ type TopicUsers adminapi.TopicUsers
 // FindUsers returns the users of those of the topics that exist.
 func FindUsers(ctx context.Context, client Client, brokers []int32, topics []string) (map[string]TopicUsers, Unreported) {
 	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) (map[string]adminapi.TopicUsers, error) {
-		all := map[string]adminapi.TopicUsers{}
-		for names := range slices.Chunk(topics, adminapi.MaxTopics) {
-			some, err := adminapi.UsersOfTopics.Call(ctx, broker, adminapi.Topics{Names: names})
-			if err != nil {
-				return nil, err
-			}
-			maps.Copy(all, some)
-		}
-		return all, nil
+		return callForTopics(ctx, broker, adminapi.UsersOfTopics, topics)
 	})
 	sums := map[string]TopicUsers{}
 	for _, report := range reports {
@@ -230,8 +221,8 @@ func PlanUndelete(ctx context.Context, client Client, in adminapi.TopicUndelete)
 		}
 		p.UndeletePlan = done
 		// Each broker catches up before it responds. So a consumer that starts after the undelete finds its position.
-		m, _ := listBrokers(ctx, client)
-		_, _ = FindUsers(ctx, client, brokerIDsOf(orZero(m)), []string{in.Name})
+		brokers, _ := BrokerIDs(ctx, client)
+		_, _ = FindUsers(ctx, client, brokers, []string{in.Name})
 		return nil
 	})
 	return p, nil

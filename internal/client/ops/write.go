@@ -34,17 +34,10 @@ type WritePlan struct {
 // PlanWrite plans to write each record to its Partition of a topic. A record without a Timestamp gets the time of the
 // execution. It fails if one of these partitions has no leader.
 func PlanWrite(ctx context.Context, client Client, topic string, all []*kgo.Record) (*WritePlan, error) {
-	described, err := describeTopics(ctx, client, []string{topic})
-	if err == nil && len(described) != 1 {
-		err = errNoResponse
-	}
-	if err == nil {
-		err = kerr.ErrorForCode(described[0].ErrorCode)
-	}
+	t, err := LookUpTopic(ctx, client, topic, false)
 	if err != nil {
 		return nil, &Error{Op: "cannot write to topic " + topic, Err: err, Topic: topic}
 	}
-	t := &described[0]
 	plan := &WritePlan{Records: slices.SortedStableFunc(slices.Values(all), func(a, b *kgo.Record) int { return cmp.Compare(a.Partition, b.Partition) })}
 	plan.dependOn(t.TopicID)
 	for rest := plan.Records; len(rest) > 0; {

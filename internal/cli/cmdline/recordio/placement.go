@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -171,19 +171,12 @@ func (p *placer) isMissing() bool {
 func (p *placer) partitionCount(topic string, mayCreate bool) (int32, error) {
 	ctx, cancel := context.WithTimeout(p.e.Ctx, p.e.Timeout)
 	defer cancel()
-	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, AllowAutoTopicCreation: mayCreate}
 	for attempt := 1; ; attempt++ {
-		resp, err := req.RequestWith(ctx, p.client)
-		if err != nil {
-			return 0, err
+		t, err := ops.LookUpTopic(ctx, p.client, topic, mayCreate)
+		if t != nil && len(t.Partitions) > 0 {
+			return int32(len(t.Partitions)), nil
 		}
-		err = kerr.UnknownTopicOrPartition
-		for _, t := range resp.Topics {
-			if len(t.Partitions) > 0 {
-				return int32(len(t.Partitions)), nil
-			}
-			err = cmp.Or(kerr.ErrorForCode(t.ErrorCode), err)
-		}
+		err = cmp.Or(err, error(kerr.UnknownTopicOrPartition))
 		if !mayCreate || !kerr.IsRetriable(err) || attempt > unknownTopicRetries {
 			return 0, err
 		}

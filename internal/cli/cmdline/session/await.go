@@ -11,9 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/probe"
 )
 
@@ -81,9 +80,7 @@ func (e *Env) advertisedAddresses() (addresses []string, err error) {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
 	defer cancel()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
-	resp, err := req.RequestWith(ctx, cl)
+	resp, err := ops.ListBrokers(ctx, cl)
 	if err != nil {
 		return nil, err
 	}

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -27,7 +25,7 @@ type brokersPage struct {
 	Disks        []disk
 	Certificates []certificate // sorted by expiry, earliest first
 	More         int           // certificates that are not shown
-	Quorum       *quorum
+	Quorum       *ops.Quorum   // nil if there is none, or the user may not see it
 	Latencies    *latencies
 	Hidden       []displayedError
 }
@@ -38,18 +36,6 @@ type brokerRow struct {
 	Bytes         int64  // total size of the broker's replicas; -1 if unknown
 	Version       string // the broker's program version; empty if unknown
 	Listeners     []statsapi.Listener
-}
-
-// quorum describes the metadata quorum: its leader and its voters.
-type quorum struct {
-	Leader int32
-	Voters []voter
-}
-
-type voter struct {
-	ID   int32
-	Lag  int64 // number of metadata records by which it trails the most advanced voter
-	Lead bool
 }
 
 func (v *pageRequest) brokersPage() error {
@@ -80,7 +66,9 @@ func (v *pageRequest) brokersPage() error {
 	p.Certificates = responses.certificates(time.Now())
 	p.More = max(0, len(p.Certificates)-certificatesOnPage)
 	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
-	p.Quorum = v.quorum()
+	if v.checkQuietly(acl.Describe, acl.Cluster()) == nil {
+		p.Quorum, _ = ops.ReadQuorum(v.ctx, v.newOpsClient()) // the overview says what is wrong with it
+	}
 	p.Latencies = v.latencies(info)
 	return v.showPage("brokers", "Brokers", "brokers", p)
 }
@@ -143,30 +131,4 @@ func insertOnce[T cmp.Ordered](sorted []T, value T) []T {
 		return slices.Insert(sorted, at, value)
 	}
 	return sorted
-}
-
-// quorum returns the state of the metadata quorum, or nil if there is no quorum or the user may not see it.
-func (v *pageRequest) quorum() *quorum {
-	if v.checkQuietly(acl.Describe, acl.Cluster()) != nil {
-		return nil
-	}
-	req := withLatestVersion(kmsg.NewPtrDescribeQuorumRequest())
-	topic := kmsg.NewDescribeQuorumRequestTopic()
-	topic.Topic = "__cluster_metadata"
-	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
-	req.Topics = append(req.Topics, topic)
-	resp, err := sendRequest[*kmsg.DescribeQuorumResponse](v.cluster, anyBroker, req)
-	if err != nil || resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		return nil
-	}
-	p := &resp.Topics[0].Partitions[0]
-	q := &quorum{Leader: p.LeaderID}
-	end := int64(0)
-	for _, r := range p.CurrentVoters {
-		end = max(end, r.LogEndOffset)
-	}
-	for _, r := range p.CurrentVoters {
-		q.Voters = append(q.Voters, voter{ID: r.ReplicaID, Lag: end - r.LogEndOffset, Lead: r.ReplicaID == p.LeaderID})
-	}
-	return q
 }

@@ -32,7 +32,7 @@ func (v *pageRequest) registerSchema() error {
 	references := normalizeLineEnds(v.r.PostFormValue("references"))
 	if v.r.Method != http.MethodPost && subject != "" {
 		newest, err := registry.SchemaByVersion(v.ctx, subject, -1)
-		if err != nil && registryStatus(err) != http.StatusNotFound {
+		if err != nil && ops.RegistryStatus(err) != http.StatusNotFound {
 			return err
 		}
 		kind, text = strings.ToLower(newest.Type.String()), editableSchema(newest.Schema.Schema)

@@ -12,9 +12,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
-// changeTimeoutMs is how long the controller may take for a request.
-const changeTimeoutMs = int32(pageTimeout / 2 / 1e6)
-
 // topicChangeForm returns a form for the topic named in the URL. The user must be allowed to describe the topic.
 func (v *pageRequest) topicChangeForm(title, path string) (*changeForm, *topicMetadata, error) {
 	t, err := v.cluster.topic(v.r.PathValue("topic"))

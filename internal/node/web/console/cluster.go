@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -17,7 +16,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
 // Conn sends the requests of one person to one broker. After an error it is closed.
@@ -107,12 +105,6 @@ func sendRequest[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (n
 	return resp.(R), nil
 }
 
-// withLatestVersion sets req to the highest version that package kmsg supports, and returns req.
-func withLatestVersion[R kmsg.Request](req R) R {
-	req.SetVersion(req.MaxVersion())
-	return req
-}
-
 // deniedError says that the person lacks a permission.
 type deniedError struct {
 	operation acl.Operation
@@ -158,30 +150,6 @@ func isDenied(err error) bool {
 	return errors.As(err, &e)
 }
 
-// requestBrokersConcurrently sends each broker its request concurrently and returns the joined errors. It calls take for each response; the
-// calls never overlap.
-func requestBrokersConcurrently[R kmsg.Response, Q kmsg.Request](c *cluster, requests map[int32]Q, take func(broker int32, resp R) error) error {
-	ids := slices.Sorted(maps.Keys(requests))
-	errs := make([]error, len(ids))
-	var wg sync.WaitGroup
-	var taking sync.Mutex
-	for i, id := range ids {
-		wg.Go(func() {
-			defer fault.Recover(&errs[i])
-			resp, err := sendRequest[R](c, id, requests[id])
-			if err != nil {
-				errs[i] = err
-				return
-			}
-			taking.Lock()
-			defer taking.Unlock()
-			errs[i] = take(id, resp)
-		})
-	}
-	wg.Wait()
-	return errors.Join(errs...)
-}
-
 // brokerInfo is a broker of the cluster.
 type brokerInfo struct {
 	ID      int32
@@ -197,28 +165,10 @@ type clusterInfo struct {
 	Brokers    []brokerInfo // sorted by id
 }
 
-// requestPerLiveBroker returns a separate copy of a request for each unfenced broker. Copies are needed because sending a request may
-// lower its version.
-func requestPerLiveBroker[T any](c *clusterInfo, req *T) map[int32]*T {
-	requests := map[int32]*T{}
-	for _, b := range c.Brokers {
-		if !b.Offline {
-			own := *req
-			requests[b.ID] = &own
-		}
-	}
-	return requests
-}
-
 func (c *cluster) describe() (*clusterInfo, error) {
-	req := withLatestVersion(kmsg.NewPtrDescribeClusterRequest())
-	req.EndpointType, req.IncludeFencedBrokers = 1, true
-	resp, err := sendRequest[*kmsg.DescribeClusterResponse](c, anyBroker, req)
-	if err == nil {
-		err = responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
-	}
+	resp, err := ops.DescribeCluster(c.ctx, c.newOpsClient())
 	if err != nil {
-		return nil, err
+		return nil, opsError(err, acl.Describe, acl.Cluster())
 	}
 	info := &clusterInfo{ID: resp.ClusterID, Controller: resp.ControllerID}
 	for _, b := range resp.Brokers {
@@ -235,37 +185,6 @@ func text(s *string) string {
 	return *s
 }
 
-// maxPartitionsAsked is the maximum number of partitions in one DescribeTopicPartitions response.
-const maxPartitionsAsked = 2000
-
-// walkTopics calls f, in name order, for each of the named topics that exists and that the user may see. For a topic with
-// many partitions, f is called several times, each time with some of the partitions.
-func (c *cluster) walkTopics(names []string, f func(*kmsg.DescribeTopicPartitionsResponseTopic)) error {
-	if len(names) == 0 {
-		return nil // a request without names would return all topics
-	}
-	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	req.ResponsePartitionLimit = maxPartitionsAsked
-	for _, name := range names {
-		req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: name})
-	}
-	for {
-		resp, err := sendRequest[*kmsg.DescribeTopicPartitionsResponse](c, anyBroker, req)
-		if err != nil {
-			return err
-		}
-		for i := range resp.Topics {
-			if t := &resp.Topics[i]; t.ErrorCode == 0 && t.Topic != nil {
-				f(t)
-			}
-		}
-		if resp.NextCursor == nil {
-			return nil
-		}
-		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: resp.NextCursor.Topic, Partition: resp.NextCursor.Partition}
-	}
-}
-
 // topicMetadata holds the metadata of a topic. Its partitions are sorted by partition number.
 type topicMetadata struct {
 	name       string
@@ -276,22 +195,12 @@ type topicMetadata struct {
 
 // topics looks up topics by name.
 func (c *cluster) topics(names []string) (map[string]*topicMetadata, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.AllowAutoTopicCreation, req.Topics = 9, false, []kmsg.MetadataRequestTopic{}
-	for _, name := range names {
-		t := kmsg.NewMetadataRequestTopic()
-		t.Topic = &name
-		req.Topics = append(req.Topics, t)
-	}
-	found := map[string]*topicMetadata{}
-	if len(names) == 0 {
-		return found, nil
-	}
-	resp, err := sendRequest[*kmsg.MetadataResponse](c, anyBroker, req)
+	described, err := ops.LookUpTopics(c.ctx, c.newOpsClient(), names)
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range resp.Topics {
+	found := map[string]*topicMetadata{}
+	for _, t := range described {
 		name := text(t.Topic)
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return int(a.Partition) - int(b.Partition) })
 		found[name] = &topicMetadata{name: name, internal: t.IsInternal, partitions: t.Partitions,
@@ -311,46 +220,13 @@ func (c *cluster) topic(name string) (*topicMetadata, error) {
 	return nil, protocol.ErrUnknownTopicOrPartition
 }
 
-// Timestamps with which ListOffsets asks for the earliest and the latest offset.
-const (
-	atStart = ops.EarliestOffset
-	atEnd   = ops.LatestOffset
-)
-
-// offsets asks the leaders of the wanted partitions for their offsets at the timestamp at, which may also be atStart or
-// atEnd. A partition is missing from the result if it has no such offset or no leader, or if the request for it failed.
-// Only the last case yields an error. If isOnlyShown, the leaders need no proof; see [ops.ForLag].
-func (c *cluster) offsets(topics map[string]*topicMetadata, wanted func(topic string, partition int32) bool,
-	at int64, isOnlyShown bool) (map[protocol.TopicPartition]int64, error) {
-	var names []protocol.TopicPartition
-	for _, name := range slices.Sorted(maps.Keys(topics)) {
-		for _, p := range topics[name].partitions {
-			if p.Leader >= 0 && wanted(name, p.Partition) {
-				names = append(names, protocol.TopicPartition{Topic: name, Partition: p.Partition})
-			}
-		}
+// offsetError converts the error of a listed offset. A missing leader is no error, because pages show it as the partition's state.
+func offsetError(err error, topic string) error {
+	if errors.Is(err, errNoLeader) {
+		return nil
 	}
-	var client ops.Client = &opsClient{cluster: c, topics: topics}
-	if isOnlyShown {
-		client = ops.ForLag(client)
+	if code, isResponse := errors.AsType[*kerr.Error](err); isResponse {
+		return responseError(code.Code, nil, acl.Describe, acl.Topic(topic))
 	}
-	listed := ops.ListOffsets(c.ctx, client, names, at)
-	found := map[protocol.TopicPartition]int64{}
-	var first error
-	for _, name := range names {
-		var code *kerr.Error
-		switch o := listed[name]; {
-		case o.Offset >= 0:
-			found[name] = o.Offset
-		case first != nil:
-		case errors.As(o.Err, &code):
-			first = responseError(code.Code, nil, acl.Describe, acl.Topic(name.Topic))
-		default:
-			first = o.Err
-		}
-	}
-	return found, first
+	return err
 }
-
-// allPartitions is a filter for cluster.offsets that selects all partitions.
-func allPartitions(string, int32) bool { return true }

@@ -23,7 +23,7 @@ var functions = template.FuncMap{
 	"rate":     rateText,
 	"join":     strings.Join,
 	"plural":   func(n int, noun string) string { return numberText(n) + " " + ops.Plural(n, noun) },
-	"ids":      idsText,
+	"ids":      func(ids []int32) string { return ops.JoinIDs(ids, ", ") },
 	"brokers":  incident.NameBrokers,
 	"parts":    splitAtCode,
 	"visible":  escapeUnprintable,
@@ -112,14 +112,6 @@ func lagTimeText(seconds int64) string {
 		return "–"
 	}
 	return ops.FormatLagSeconds(seconds)
-}
-
-func idsText(ids []int32) string {
-	words := make([]string, len(ids))
-	for i, id := range ids {
-		words[i] = strconv.Itoa(int(id))
-	}
-	return strings.Join(words, ", ")
 }
 
 // escapeUnprintable escapes the unprintable characters in text from a client. Such characters could reverse or hide the text that

@@ -339,8 +339,8 @@ func (v *pageRequest) explainError(err error) (int, displayedError) {
 	case errors.Is(err, protocol.ErrUnknownTopicOrPartition):
 		f.Text = "There is no such topic or partition."
 		return http.StatusNotFound, f
-	case registryStatus(err)/100 == 4:
-		return registryStatus(err), f
+	case ops.RegistryStatus(err)/100 == 4:
+		return ops.RegistryStatus(err), f
 	case errors.As(err, &code), errors.As(err, new(*kerr.Error)):
 		return http.StatusConflict, f
 	}

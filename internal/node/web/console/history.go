@@ -5,13 +5,12 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
 // brokerStats maps a broker id to the response of that broker's [stats.Recorder]. A response can contain curves: lists of
@@ -21,22 +20,15 @@ type brokerStats map[int32]*statsapi.Response
 // queryStats queries the recorders of all unfenced brokers. Brokers that do not respond, such as Apache Kafka's, are left out
 // of the result, because a page is still useful without them.
 func (c *cluster) queryStats(info *clusterInfo, q statsapi.Question) brokerStats {
-	responses, errs := make([]*statsapi.Response, len(info.Brokers)), make([]error, len(info.Brokers))
-	var asking sync.WaitGroup
-	for i, b := range info.Brokers {
-		if !b.Offline {
-			asking.Go(func() {
-				defer fault.Recover(&errs[i])
-				responses[i], errs[i] = adminapi.Statistics.Call(c.ctx, brokerRequestor{c, b.ID}, q)
-			})
-		}
-	}
-	asking.Wait()
+	brokers := info.liveIDs()
+	responses, errs := ops.AskEach(brokers, func(id int32) (*statsapi.Response, error) {
+		return adminapi.Statistics.Call(c.ctx, brokerRequestor{c, id}, q)
+	})
 	all := brokerStats{}
 	for i, a := range responses {
 		hasResponded := errs[i] == nil && a != nil
 		if hasResponded && a.Interval > 0 {
-			all[info.Brokers[i].ID] = a
+			all[brokers[i]] = a
 		}
 	}
 	return all

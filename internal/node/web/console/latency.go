@@ -2,13 +2,11 @@ package console
 
 import (
 	"slices"
-	"sync"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
 // latencies says where the time of the brokers goes.
@@ -22,26 +20,19 @@ func (v *pageRequest) latencies(info *clusterInfo) *latencies {
 	if v.checkQuietly(acl.Describe, acl.Cluster()) != nil {
 		return nil
 	}
-	all := make([]ops.BrokerLatency, len(info.Brokers))
-	var asking sync.WaitGroup
-	for i, b := range info.Brokers {
-		all[i] = ops.BrokerLatency{Broker: b.ID, Err: ops.ErrBrokerDown}
-		if !b.Offline {
-			asking.Go(func() {
-				defer fault.Recover(&all[i].Err)
-				report, err := adminapi.Latency.Call(v.ctx, brokerRequestor{v.cluster, b.ID}, adminapi.None{})
-				all[i].LatencyReport, all[i].Err = &report, err
-			})
+	reports, errs := ops.AskEach(info.Brokers, func(b brokerInfo) (adminapi.LatencyReport, error) {
+		if b.Offline {
+			return adminapi.LatencyReport{}, ops.ErrBrokerDown
 		}
-	}
-	asking.Wait()
+		return adminapi.Latency.Call(v.ctx, brokerRequestor{v.cluster, b.ID}, adminapi.None{})
+	})
 	found := new(latencies)
-	for _, b := range all {
-		if b.Err != nil {
-			found.Missing = append(found.Missing, b.Broker)
-			continue
+	for i, b := range info.Brokers {
+		if errs[i] != nil {
+			found.Missing = append(found.Missing, b.ID)
+		} else {
+			found.Reports = append(found.Reports, ops.BrokerLatency{Broker: b.ID, LatencyReport: &reports[i]})
 		}
-		found.Reports = append(found.Reports, b)
 	}
 	return found
 }

@@ -6,17 +6,14 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
 // mirrorTopicsOnPage limits the rows of one mirror. Topics with problems come first, then those with the most lag.
@@ -60,9 +57,7 @@ func (s mirrorSection) HasLag() bool {
 }
 
 func (v *pageRequest) mirrorsPage() error {
-	req := withLatestVersion(kmsg.NewPtrMetadataRequest())
-	req.Topics = []kmsg.MetadataRequestTopic{}
-	m, err := sendRequest[*kmsg.MetadataResponse](v.cluster, anyBroker, req)
+	brokers, err := ops.BrokerIDs(v.ctx, v.newOpsClient())
 	if err != nil {
 		return err
 	}
@@ -70,15 +65,7 @@ func (v *pageRequest) mirrorsPage() error {
 	defer cancel()
 	bounded := &cluster{ctx: ctx, options: v.cluster.options, who: v.cluster.who, conns: map[int32]*brokerConn{}}
 	defer bounded.close()
-	reports, errs := make([][]mirrorapi.Report, len(m.Brokers)), make([]error, len(m.Brokers))
-	var asking sync.WaitGroup
-	for i, b := range m.Brokers {
-		asking.Go(func() {
-			defer fault.Recover(&errs[i])
-			reports[i], errs[i] = mirrorctl.Ask(ctx, brokerRequestor{bounded, b.NodeID})
-		})
-	}
-	asking.Wait()
+	reports, errs := ops.AskEach(brokers, func(id int32) ([]mirrorapi.Report, error) { return mirrorctl.Ask(ctx, brokerRequestor{bounded, id}) })
 	if code, ok := errors.AsType[*kerr.Error](errors.Join(errs...)); ok {
 		return responseError(code.Code, nil, acl.DescribeConfigs, acl.Cluster())
 	}

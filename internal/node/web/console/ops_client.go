@@ -27,10 +27,14 @@ type opsClient struct {
 	topics  map[string]*topicMetadata // the topics whose leaders have been looked up
 }
 
-// newOpsClient returns a client for one operation of package ops. It looks up the leaders of each topic once, and is not safe
-// for concurrent use.
-func (c *cluster) newOpsClient() *opsClient {
-	return &opsClient{cluster: c, topics: map[string]*topicMetadata{}}
+// newOpsClient returns a client for one operation of package ops. It looks up the leaders of each topic once, unless they are
+// known. RequestSharded is not safe for concurrent use.
+func (c *cluster) newOpsClient(known ...*topicMetadata) *opsClient {
+	client := &opsClient{cluster: c, topics: map[string]*topicMetadata{}}
+	for _, t := range known {
+		client.topics[t.name] = t
+	}
+	return client
 }
 
 // Request implements ops.Client.
@@ -46,12 +50,12 @@ func (c *opsClient) RequestBroker(_ context.Context, id int32, req kmsg.Request)
 	case *kmsg.ListOffsetsRequest:
 		req.SetVersion(8) // the first that knows the local start offset
 	default:
-		req = withLatestVersion(req)
+		req.SetVersion(req.MaxVersion())
 	}
 	return sendRequest[kmsg.Response](c.cluster, id, req)
 }
 
-// RequestSharded implements ops.Client for the requests about groups, offsets, settings and sizes.
+// RequestSharded implements ops.Client for the requests about groups, offsets, settings and the quorum.
 func (c *opsClient) RequestSharded(ctx context.Context, req kmsg.Request) []kgo.ResponseShard {
 	shards, err := c.split(req)
 	if err != nil {
@@ -81,8 +85,8 @@ func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
 		return forOwnerOfSettings(req, req.Resources[0].ResourceType, req.Resources[0].ResourceName), nil
 	case *kmsg.IncrementalAlterConfigsRequest:
 		return forOwnerOfSettings(req, req.Resources[0].ResourceType, req.Resources[0].ResourceName), nil
-	case *kmsg.DescribeLogDirsRequest:
-		return c.splitByBroker(func() kmsg.Request { return new(*req) })
+	case *kmsg.DescribeQuorumRequest:
+		return []kgo.ResponseShard{{Meta: kgo.BrokerMetadata{NodeID: c.cluster.options.NodeID}, Req: req}}, nil
 	case *kmsg.ListGroupsRequest:
 		return c.splitByBroker(func() kmsg.Request { return new(*req) })
 	case *kmsg.DeleteGroupsRequest:
@@ -141,27 +145,22 @@ func (c *opsClient) splitDeletion(req *kmsg.DeleteRecordsRequest) (shards []kgo.
 
 // splitByBroker makes one request for each live broker.
 func (c *opsClient) splitByBroker(newRequest func() kmsg.Request) (shards []kgo.ResponseShard, _ error) {
-	req := withLatestVersion(kmsg.NewPtrMetadataRequest())
-	req.Topics = []kmsg.MetadataRequestTopic{} // none
-	resp, err := sendRequest[*kmsg.MetadataResponse](c.cluster, anyBroker, req)
-	if err != nil {
-		return nil, err
+	brokers, err := ops.BrokerIDs(c.cluster.ctx, c)
+	for _, id := range brokers {
+		shards = append(shards, kgo.ResponseShard{Meta: kgo.BrokerMetadata{NodeID: id}, Req: newRequest()})
 	}
-	for _, b := range resp.Brokers {
-		shards = append(shards, kgo.ResponseShard{Meta: kgo.BrokerMetadata{NodeID: b.NodeID}, Req: newRequest()})
-	}
-	return shards, nil
+	return shards, err
 }
 
 // splitByCoordinator makes one request for each coordinator from the entries of its groups.
 func splitByCoordinator[G any](c *cluster, groups []G, idOf func(G) string, requestFor func([]G) kmsg.Request) ([]kgo.ResponseShard, error) {
-	req := withLatestVersion(kmsg.NewPtrFindCoordinatorRequest())
+	req := kmsg.NewPtrFindCoordinatorRequest()
 	byID := map[string]G{}
 	for _, g := range groups {
 		byID[idOf(g)] = g
 		req.CoordinatorKeys = append(req.CoordinatorKeys, idOf(g))
 	}
-	resp, err := sendRequest[*kmsg.FindCoordinatorResponse](c, anyBroker, req)
+	resp, err := req.RequestWith(c.ctx, c.newOpsClient())
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
@@ -128,38 +128,27 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 
 // disks asks all brokers for their data directories.
 func (c *cluster) disks(info *clusterInfo) (all []disk, err error) {
-	err = c.logDirs(info, []kmsg.DescribeLogDirsRequestTopic{}, func(id int32, dir *kmsg.DescribeLogDirsResponseDir) {
-		d := disk{Broker: id, Dir: dir.Dir, Total: dir.TotalBytes, Free: dir.UsableBytes}
-		if dir.ErrorCode != 0 {
-			d.Err = protocol.ErrorCode(dir.ErrorCode).Error()
+	dirs, err := c.logDirs(info, kadm.TopicsSet{})
+	for id := range dirs {
+		for _, dir := range dirs[id] {
+			d := disk{Broker: id, Dir: dir.Dir, Total: dir.TotalBytes, Free: dir.UsableBytes}
+			if dir.ErrorCode != 0 {
+				d.Err = protocol.ErrorCode(dir.ErrorCode).Error()
+			}
+			all = append(all, d)
 		}
-		all = append(all, d)
-	})
+	}
 	slices.SortFunc(all, func(a, b disk) int {
 		return cmp.Or(cmp.Compare(a.Broker, b.Broker), strings.Compare(a.Dir, b.Dir))
 	})
 	return all, err
 }
 
-// logDirs asks all brokers for their data directories, including the replicas of the given topics. It calls take for each
-// directory; the calls never overlap.
-func (c *cluster) logDirs(info *clusterInfo, topics []kmsg.DescribeLogDirsRequestTopic, take func(broker int32, dir *kmsg.DescribeLogDirsResponseDir)) error {
+// logDirs is [ops.ReadLogDirs] for the live brokers. With an error, it returns the directories of those that have responded.
+func (c *cluster) logDirs(info *clusterInfo, partitions kadm.TopicsSet) (ops.LogDirs, error) {
 	if err := c.checkQuietly(acl.Describe, acl.Cluster()); err != nil {
-		return err
+		return nil, err
 	}
-	req := withLatestVersion(kmsg.NewPtrDescribeLogDirsRequest())
-	req.Topics = topics
-	err := requestBrokersConcurrently(c, requestPerLiveBroker(info, req), func(id int32, resp *kmsg.DescribeLogDirsResponse) error {
-		if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
-			return err
-		}
-		for i := range resp.Dirs {
-			take(id, &resp.Dirs[i])
-		}
-		return nil
-	})
-	if isDenied(err) {
-		return &deniedError{acl.Describe, acl.Cluster()} // report the denial once, not once per broker
-	}
-	return err
+	dirs, unreported := ops.ReadLogDirs(c.ctx, c.newOpsClient(), info.liveIDs(), partitions)
+	return dirs, opsError(unreported.Err(), acl.Describe, acl.Cluster())
 }

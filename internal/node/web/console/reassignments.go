@@ -1,12 +1,9 @@
 package console
 
 import (
-	"cmp"
-	"slices"
-	"strings"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -53,61 +50,38 @@ func (m reassignmentRow) Copied() int64 {
 	return copied * 100 / whole
 }
 
-func (v *pageRequest) listReassignments() ([]kmsg.ListPartitionReassignmentsResponseTopic, error) {
-	req := withLatestVersion(kmsg.NewPtrListPartitionReassignmentsRequest())
-	req.TimeoutMillis = changeTimeoutMs
-	resp, err := sendRequest[*kmsg.ListPartitionReassignmentsResponse](v.cluster, anyBroker, req)
-	if err != nil {
-		return nil, err
-	}
-	return resp.Topics, responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
-}
-
 // movingTest returns a function that reports whether a partition is being reassigned. Its new replicas are then out of sync for a
 // while, which is no problem. The first call asks the controller. If the user may not ask, or gets no response, no partition moves.
 func (v *pageRequest) movingTest() func(topic string, partition int32) bool {
-	list := sync.OnceValue(func() map[protocol.TopicPartition]bool {
-		moving := map[protocol.TopicPartition]bool{}
-		if v.checkQuietly(acl.Describe, acl.Cluster()) != nil || v.options.IsQuorumLost() {
-			return moving
-		}
-		topics, _ := v.listReassignments()
-		for _, t := range topics {
-			for _, m := range t.Partitions {
-				moving[protocol.TopicPartition{Topic: t.Topic, Partition: m.Partition}] = true
-			}
+	list := sync.OnceValue(func() (moving map[protocol.TopicPartition]ops.Reassignment) {
+		if v.checkQuietly(acl.Describe, acl.Cluster()) == nil && !v.options.IsQuorumLost() {
+			moving, _ = ops.ListReassignments(v.ctx, v.newOpsClient())
 		}
 		return moving
 	})
 	return func(topic string, partition int32) bool {
-		return list()[protocol.TopicPartition{Topic: topic, Partition: partition}]
+		_, isMoving := list()[protocol.TopicPartition{Topic: topic, Partition: partition}]
+		return isMoving
 	}
 }
 
 func (v *pageRequest) reassignmentsPage() error {
-	topics, err := v.listReassignments()
+	moving, err := ops.ListReassignments(v.ctx, v.newOpsClient())
 	if err != nil {
-		return err
+		return opsError(err, acl.Describe, acl.Cluster())
 	}
-	p := &reassignmentsPage{}
-	for _, t := range topics {
-		for _, m := range t.Partitions {
-			p.Rows = append(p.Rows, reassignmentRow{TopicPartition: protocol.TopicPartition{Topic: t.Topic, Partition: m.Partition},
-				From: ops.Without(m.Replicas, m.AddingReplicas), To: ops.Without(m.Replicas, m.RemovingReplicas), adding: m.AddingReplicas})
-		}
+	p := &reassignmentsPage{Total: len(moving)}
+	for _, name := range ops.SortedPartitions(moving)[:min(p.Total, reassignmentsOnPage)] {
+		m := moving[name]
+		p.Rows = append(p.Rows, reassignmentRow{TopicPartition: name, From: m.Origin(), To: m.Target(), adding: m.Adding})
 	}
-	slices.SortFunc(p.Rows, func(a, b reassignmentRow) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	p.Total = len(p.Rows)
-	p.Rows = p.Rows[:min(p.Total, reassignmentsOnPage)]
 	if err := v.fillReassignmentSizes(p.Rows); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	return v.showPage("reassignments", "Reassignments", "reassignments", p)
 }
 
-// fillReassignmentSizes sets the sizes of the replicas, and the brokers that are down. The rows are sorted by topic.
+// fillReassignmentSizes sets the sizes of the replicas, and the brokers that are down.
 func (v *pageRequest) fillReassignmentSizes(rows []reassignmentRow) error {
 	if len(rows) == 0 {
 		return nil
@@ -116,26 +90,15 @@ func (v *pageRequest) fillReassignmentSizes(rows []reassignmentRow) error {
 	if err != nil {
 		return err
 	}
-	live := info.liveIDs()
-	sizes := map[protocol.TopicPartition]map[int32]int64{}
-	var asked []kmsg.DescribeLogDirsRequestTopic
+	asked := kadm.TopicsSet{}
+	for _, m := range rows {
+		asked.Add(m.Topic, m.Partition)
+	}
+	dirs, err := v.logDirs(info, asked)
+	sizes, live := dirs.ReplicaSizes(), info.liveIDs()
 	for i := range rows {
 		m := &rows[i]
-		m.sizes, m.Down = map[int32]int64{}, ops.Without(m.To, live)
-		sizes[m.TopicPartition] = m.sizes
-		if i == 0 || rows[i-1].Topic != m.Topic {
-			asked = append(asked, kmsg.DescribeLogDirsRequestTopic{Topic: m.Topic})
-		}
-		last := &asked[len(asked)-1]
-		last.Partitions = append(last.Partitions, m.Partition)
+		m.sizes, m.Down = sizes[m.TopicPartition], ops.Without(m.To, live)
 	}
-	return v.logDirs(info, asked, func(broker int32, dir *kmsg.DescribeLogDirsResponseDir) {
-		for _, t := range dir.Topics {
-			for _, replica := range t.Partitions {
-				if of := sizes[protocol.TopicPartition{Topic: t.Topic, Partition: replica.Partition}]; of != nil && !replica.IsFuture {
-					of[broker] = replica.Size
-				}
-			}
-		}
-	})
+	return err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
@@ -130,8 +131,9 @@ func (v *pageRequest) readRecord(f func(r *search.Record)) error {
 	}
 	found := false
 	wanted := records.Range{Topic: t.name, Partition: int32(partition), Start: offset, End: offset + 1}
-	ends, err := v.offsets(map[string]*topicMetadata{t.name: t}, func(_ string, p int32) bool { return p == wanted.Partition }, atEnd, false)
-	if end, isKnown := ends[protocol.TopicPartition{Topic: t.name, Partition: wanted.Partition}]; err == nil && (!isKnown || offset < end) {
+	name := protocol.TopicPartition{Topic: t.name, Partition: wanted.Partition}
+	last := ops.ListOffsets(v.ctx, v.newOpsClient(t), []protocol.TopicPartition{name}, ops.LatestOffset)[name]
+	if err = offsetError(last.Err, t.name); err == nil && (last.Offset < 0 || offset < last.Offset) {
 		_, err = v.newReader(t, search.Query{}).read(wanted, func(r *search.Record) error {
 			found = true
 			f(r)

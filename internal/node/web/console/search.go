@@ -90,12 +90,12 @@ func (v *pageRequest) openPartitions(p *recordsPage, partitions []int32) (ranges
 	for _, n := range slices.Compact(partitions) {
 		names = append(names, protocol.TopicPartition{Topic: p.Topic, Partition: n})
 	}
-	from := int64(atStart)
+	from := int64(ops.EarliestOffset)
 	if p.From == "time" {
 		from = max(p.since.UnixMilli(), 0)
 	}
-	client := &opsClient{cluster: v.cluster, topics: map[string]*topicMetadata{p.Topic: p.topic}}
-	ends := ops.ListOffsets(v.ctx, client, names, atEnd)
+	client := v.newOpsClient(p.topic)
+	ends := ops.ListOffsets(v.ctx, client, names, ops.LatestOffset)
 	starts := ops.ListOffsets(v.ctx, client, names, from)
 	for _, name := range names {
 		r := records.Range{Topic: p.Topic, Partition: name.Partition, Start: starts[name].Offset, End: min(ends[name].Offset, p.untilOffset)}

@@ -39,9 +39,6 @@ func (s subjectRow) Topic() string {
 	return ""
 }
 
-// registryStatus returns the HTTP status with which the registry has rejected a request, or 0 for another error.
-func registryStatus(err error) int { return ops.RegistryStatus(err) }
-
 // newestSchemas returns the newest version of those subjects that exist. A registry that does not respond takes only a part of
 // the page's time.
 func (v *pageRequest) newestSchemas(subjects ...string) (rows []subjectRow, err error) {
@@ -55,7 +52,7 @@ func (v *pageRequest) newestSchemas(subjects ...string) (rows []subjectRow, err 
 		switch s, err := registry.SchemaByVersion(ctx, subject, -1); {
 		case err == nil:
 			rows = append(rows, subjectRowOf(subject, &s))
-		case registryStatus(err) != http.StatusNotFound:
+		case ops.RegistryStatus(err) != http.StatusNotFound:
 			return rows, fmt.Errorf("the schema of %s is not known: %w", subject, err)
 		}
 	}

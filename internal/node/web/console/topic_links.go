@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -30,7 +29,7 @@ func (v *pageRequest) addReaders(info *clusterInfo, p *topicPage, responses brok
 	for _, a := range responses {
 		ids = append(ids, a.Readers...)
 	}
-	p.SomeSilent = len(responses) < len(requestPerLiveBroker(info, &statsapi.Question{}))
+	p.SomeSilent = len(responses) < len(info.liveIDs())
 	if len(ids) == 0 {
 		return
 	}

@@ -101,19 +101,13 @@ func (c *apiRequest) topicForRecords(partition int32) (topicShape, error) {
 
 // requestTopic asks for the metadata of a topic, and allows its creation. It returns nil if the topic exists or may soon.
 func (c *apiRequest) requestTopic(name string) error {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = true
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
-	resp, err := withAdminClient(c, func(ctx context.Context, a *ops.Admin) (*kmsg.MetadataResponse, error) {
-		return ops.Request[*kmsg.MetadataResponse](ctx, a, req)
+	_, err := withAdminClient(c, func(ctx context.Context, a *ops.Admin) (*kmsg.MetadataResponseTopic, error) {
+		return ops.LookUpTopic(ctx, a.Raw, name, true)
 	})
-	if err != nil || len(resp.Topics) == 0 {
-		return err
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.LeaderNotAvailable) {
+		return nil
 	}
-	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.LeaderNotAvailable) {
-		return err
-	}
-	return nil
+	return err
 }
 
 // bodyMemory counts the bodies with records that requests hold.
