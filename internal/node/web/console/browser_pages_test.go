@@ -46,6 +46,7 @@ func TestBrowserPagesTellTheTruth(t *testing.T) {
 		{"a partial reset lists its changes", (*scene).resetWithoutPermission},
 		{"an outdated skip changes nothing", (*scene).confirmOutdatedSkip},
 		{"the lag is that of the command", (*scene).compareLags},
+		{"markers are not called records", (*scene).countTransactions},
 		{"a group with a hidden topic", (*scene).openGroupWithHiddenTopic},
 		{"a paused page says so", (*scene).pauseRefresh},
 		{"schemas", (*scene).registerSchemas},
@@ -327,6 +328,25 @@ func (s *scene) compareLags() {
 	s.alice.wants("11\u202f900")
 }
 
+func (s *scene) countTransactions() {
+	s.command("topic create atomic")
+	producer := asAlice(s.t, s.b, kgo.TransactionalID("atomic"))
+	for range 3 {
+		if err := producer.BeginTransaction(); err != nil {
+			s.t.Fatal(err)
+		}
+		produce(s.t, producer, &kgo.Record{Topic: "atomic"})
+		if err := producer.EndTransaction(s.t.Context(), kgo.TryCommit); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	s.alice.reloadUntil("/topics/atomic", "Offsets\n6")
+	s.alice.visit("/topics/atomic/records")
+	if rows := s.alice.run("document.querySelectorAll('td.value').length"); rows != "3" {
+		s.t.Errorf("the list has %s records, want 3", rows)
+	}
+}
+
 func (s *scene) openGroupWithHiddenTopic() {
 	s.command("topic create open secret")
 	s.write("open", 0, 7)
@@ -445,7 +465,8 @@ func (s *scene) showLongNames() {
 	s.command("acl create --allow-principal User:%s --operation Read --topic %s", group, topic)
 	for name, path := range map[string]string{"topics": "/topics?find=w", "groups": "/groups", "group": "/group?id=" + group, "security": "/security",
 		"overview": "/", "write": "/topics/" + topic + "/write", "replay": "/topics/" + topic + "/replay?record=0/0&target=" + topic,
-		"records": "/topics/" + topic + "/records"} {
+		"records": "/topics/" + topic + "/records", "topic": "/topics/" + topic, "partitions": "/topics/" + topic + "?tab=partitions",
+		"delete": "/topics/" + topic + "/delete", "brokers": "/brokers"} {
 		s.alice.visit(path)
 		s.alice.lookAtEachWidth("long-" + name)
 	}

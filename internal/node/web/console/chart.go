@@ -116,6 +116,8 @@ func linePath(ys []int64, r sampleRun) string {
 // valueAt returns the value of a sample in words.
 func (c chart) valueAt(age int) string {
 	switch {
+	case !c.times.isPartial(age) && c.showsRounding(age):
+		return "about " + c.text(c.curve[age])
 	case !c.times.isPartial(age):
 		return c.text(c.curve[age])
 	case c.curve[age] == 0:
@@ -124,13 +126,17 @@ func (c chart) valueAt(age int) string {
 	return "at least " + c.text(c.curve[age])
 }
 
+// showsRounding reports whether the text of a sample may differ from what was measured. The history rounds large values down by up
+// to 0.1 %, except for the newest.
+func (c chart) showsRounding(age int) bool {
+	n := c.curve[age]
+	return age > 0 && n >= 2048 && c.text(n+n/1000) != c.text(n)
+}
+
 // Bound returns the highest value in words. It is no upper bound if a sample is partial.
 func (c chart) Bound() string {
-	// The history rounds large values down by up to 0.1 %, except for the newest.
-	peak := slices.Max(c.curve)
-	showsRounding := peak >= 2048 && peak > c.curve[0] && c.text(peak+peak/1000) != c.Peak
 	switch {
-	case c.Gaps == "" && showsRounding:
+	case c.Gaps == "" && c.showsRounding(slices.Index(c.curve, slices.Max(c.curve))):
 		return "at most about " + c.Peak
 	case c.Gaps == "":
 		return "at most " + c.Peak

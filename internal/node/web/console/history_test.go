@@ -44,6 +44,8 @@ func TestLostHistoryIsAGap(t *testing.T) {
 			"11:57 UTC: at least 5|11:58 UTC: not known|11:59 UTC: 1700|12:00 UTC: 1700", "M2 1L3 1"},
 		{"broker 2 is down, and broker 1 has its groups", brokerStats{1: response(statsapi.Series{1700, 1700, 0}, statsapi.Series{1, 1, 2})},
 			"11:58 UTC: not known|11:59 UTC: 1700|12:00 UTC: 1700", "M1 1L2 1"},
+		{"the history has rounded the older samples", brokerStats{1: response(statsapi.Series{9900, 9896, 2047}, statsapi.Series{1, 1, 1})},
+			"11:58 UTC: 2047|11:59 UTC: about 9896|12:00 UTC: 9900", "M0 79L1 2L2 1"},
 		{"broker 2 is new", brokerStats{1: response(statsapi.Series{7, 7, 7}, statsapi.Series{2, 1, 1}), 2: response(statsapi.Series{0}, statsapi.Series{2})},
 			"11:58 UTC: 7|11:59 UTC: 7|12:00 UTC: 7", "M0 1L2 1"},
 	} {
