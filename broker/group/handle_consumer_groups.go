@@ -133,7 +133,7 @@ func (h *Handlers) HandleConsumerGroupDescribe(r *network.Request) {
 func (h *Handlers) redactUnauthorizedConsumerGroup(r *network.Request, g *kmsg.ConsumerGroupDescribeResponseGroup) {
 	for _, m := range g.Members {
 		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {
-			if !h.Authorize(r, acl.Describe, acl.Topic(t.Topic)) {
+			if !h.mayDescribeTopicOfGroup(r, t.Topic) {
 				rejected := kmsg.NewConsumerGroupDescribeResponseGroup()
 				message := "The group has described topic(s) that the client is not authorized to describe."
 				rejected.Group, rejected.ErrorCode, rejected.ErrorMessage = g.Group, int16(protocol.ErrTopicAuthorizationFailed), &message

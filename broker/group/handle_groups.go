@@ -4,14 +4,16 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ContextOf returns the client id, host and owner of a request, in the form that the coordinator needs.
@@ -23,6 +25,17 @@ func ContextOf(r *network.Request) RequestContext {
 // Lookup returns a function that finds topics for a group's request, authorized for op.
 func (h *Handlers) Lookup(r *network.Request, op acl.Operation) TopicLookup {
 	return h.lookupIf(r, func(t Topic) bool { return h.Authorize(r, op, acl.Topic(t.Name)) })
+}
+
+// mayDescribeTopicOfGroup authorizes a topic in the description of a group. The console describes each group of its list, although
+// the person has named neither the group nor its topics. So a denial is not reported for the console, because the report would
+// suggest a grant that no user has asked for. A client cannot pose as the console: only a node or a super user can open a session for
+// another principal.
+func (h *Handlers) mayDescribeTopicOfGroup(r *network.Request, topic string) bool {
+	if r.Session.IsRepresented() && r.Session.Listener.Name() == config.ConsoleListener {
+		return h.Decide(r, acl.Describe, acl.Topic(topic)).Allowed
+	}
+	return h.Authorize(r, acl.Describe, acl.Topic(topic))
 }
 
 // offsetFetchLookup is the lookup of OffsetFetch. If a request asks for all offsets of a group, the response leaves out the topics that

@@ -52,7 +52,7 @@ func (h *Handlers) HandleShareGroupDescribe(r *network.Request) {
 func (h *Handlers) redactUnauthorizedShareGroup(r *network.Request, g *kmsg.ShareGroupDescribeResponseGroup) {
 	for _, m := range g.Members {
 		for _, t := range m.Assignment.TopicPartitions {
-			if !h.Authorize(r, acl.Describe, acl.Topic(t.Topic)) {
+			if !h.mayDescribeTopicOfGroup(r, t.Topic) {
 				message := "The group has described topic(s) that the client is not authorized to describe."
 				g.ErrorCode, g.ErrorMessage, g.Members = int16(protocol.ErrTopicAuthorizationFailed), &message, nil
 				return

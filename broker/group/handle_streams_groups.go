@@ -125,7 +125,7 @@ func (h *Handlers) redactUnauthorizedStreamsGroup(r *network.Request, g *kmsg.St
 			names = append(names, t.Topic)
 		}
 		for _, name := range names {
-			if !h.Authorize(r, acl.Describe, acl.Topic(name)) {
+			if !h.mayDescribeTopicOfGroup(r, name) {
 				rejected := kmsg.NewStreamsGroupDescribeResponseGroup()
 				message := "The described group uses topics that the client is not authorized to describe."
 				rejected.Group, rejected.ErrorCode, rejected.ErrorMessage = g.Group, int16(protocol.ErrTopicAuthorizationFailed), &message

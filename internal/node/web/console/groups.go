@@ -71,6 +71,11 @@ func (c *cluster) mayDescribeTopic(name string) bool {
 	return c.who.MayQuietly(acl.Describe, acl.Topic(name))
 }
 
+// mayDescribeGroup is for the groups of a list. Describe on the cluster lists all groups, but allows no request for one.
+func (c *cluster) mayDescribeGroup(id string) bool {
+	return c.who.MayQuietly(acl.Describe, acl.Group(id))
+}
+
 func (v *pageRequest) groupsPage() error {
 	info, err := v.describe()
 	if err != nil {
@@ -131,9 +136,12 @@ func compareGroups(column string, a, b *groupRow) int {
 
 // fillLags sets the lag and the topics of each row. If topic is not empty, only that topic counts.
 func (v *pageRequest) fillLags(rows []groupRow, topic string) {
-	groups := make([]ops.Group, len(rows))
+	var groups []ops.Group
+	var asked []*groupRow
 	for i, g := range rows {
-		groups[i] = ops.Group{ID: g.ID, Type: g.Type}
+		if v.mayDescribeGroup(g.ID) {
+			groups, asked = append(groups, ops.Group{ID: g.ID, Type: g.Type}), append(asked, &rows[i])
+		}
 	}
 	var scope ops.LagScope
 	if topic != "" {
@@ -142,7 +150,7 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 	lags, _ := ops.ReadLags(v.ctx, v.newOpsClient(), scope, groups...) // the page shows which figures are not known
 	for i, g := range lags {
 		topics := g.Topics()
-		rows[i].Lag, rows[i].Topics, rows[i].MoreTopics = g.Totals(), topics[:min(len(topics), topicsOfGroup)], max(0, len(topics)-topicsOfGroup)
+		asked[i].Lag, asked[i].Topics, asked[i].MoreTopics = g.Totals(), topics[:min(len(topics), topicsOfGroup)], max(0, len(topics)-topicsOfGroup)
 	}
 }
 
@@ -152,8 +160,10 @@ func (v *pageRequest) fillMembers(rows []groupRow) {
 	for i := range rows {
 		if rows[i].State == "Empty" {
 			rows[i].Members = 0
-		} else if g, err := ops.DescribeGroup(v.cluster.ctx, client, rows[i].ID); err == nil {
-			rows[i].Members = len(g.Members)
+		} else if v.mayDescribeGroup(rows[i].ID) {
+			if g, err := ops.DescribeGroup(v.cluster.ctx, client, rows[i].ID); err == nil {
+				rows[i].Members = len(g.Members)
+			}
 		}
 	}
 }

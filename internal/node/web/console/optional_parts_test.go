@@ -1,10 +1,20 @@
 package console_test
 
 import (
+	"encoding/json"
+	"os"
+	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/node/web/console"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -42,6 +52,47 @@ func TestOptionalPartOfAPageCausesNoDenial(t *testing.T) {
 	for path, part := range parts {
 		bob.get(path)
 		bob.wants(path, 200, part)
+	}
+}
+
+// The list of groups has groups that the person may not describe, and groups that read topics which the person may not describe.
+// The person has named none of them. A client that sends the same request is still audited, whatever id it states.
+func TestListOfGroupsCausesNoDenial(t *testing.T) {
+	b := startAudited(t)
+	run(t, b.Broker, "barnabas topic create open secret && barnabas group reset-offsets foreign -t open --to-earliest -x")
+	addLiteralACL(t, b.Broker, "User:bob", acl.Allow, acl.Describe, acl.Cluster())
+	addLiteralACL(t, b.Broker, "User:bob", acl.Allow, acl.Describe, acl.Topic("open"))
+	addLiteralACL(t, b.Broker, "User:bob", acl.Allow, acl.Describe, acl.Group("modern"))
+	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+	join.Group, join.MemberID, join.RebalanceTimeoutMillis = "modern", "m", 60_000
+	join.SubscribedTopicNames, join.Topics = []string{"open", "secret"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	if resp, err := join.RequestWith(t.Context(), asAlice(t, b.Broker)); err != nil || resp.ErrorCode != 0 {
+		t.Fatal(resp, err)
+	}
+	bob := logIn(t, b.Broker, "bob", "other")
+	bob.get("/groups")
+	bob.wants("the list", 200, "modern", "foreign")
+	bob.until("/group?id=modern", "hides its state and its members")
+
+	c := client(t, b.Broker, kgo.SASL(plain.Auth{User: "bob", Pass: "other"}.AsMechanism()), kgo.ClientID(console.ClientID))
+	if _, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: []string{"modern"}}).RequestWith(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	var denials []audit.Event
+	testkit.Eventually(t, "a denial", func() bool {
+		log, _ := os.ReadFile(b.path)
+		for line := range strings.Lines(string(log)) {
+			var e audit.Event
+			if json.Unmarshal([]byte(line), &e) == nil && e.Outcome == audit.Denied {
+				denials = append(denials, e)
+			}
+		}
+		return len(denials) > 0
+	})
+	for _, e := range denials {
+		if e.Listener == "CONSOLE" || !strings.Contains(e.Resource, "secret") {
+			t.Errorf("%s on %s is denied at the listener %s", e.API, e.Resource, e.Listener)
+		}
 	}
 }
 
