@@ -198,6 +198,7 @@ type groupPage struct {
 	Assignor    string
 	Coordinator int32
 	Members     []memberRow
+	MayDelete   bool
 	IsHidden    bool // the broker hides the state and the members
 	Positions   []committedOffsetRow
 	Order       tableOrder // of Positions
@@ -296,7 +297,7 @@ func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 		return nil, groupError(offsets.Err, acl.Describe, id)
 	}
 	p := &groupPage{ID: id, State: g.State, IsHidden: g.State == "", Type: g.Type, Assignor: g.Assignor, Coordinator: g.Coordinator.NodeID,
-		Lag: offsets.Totals(), Topics: offsets.Topics(), offsets: offsets, Reset: v.readResetForm()}
+		Lag: offsets.Totals(), Topics: offsets.Topics(), offsets: offsets, Reset: v.readResetForm(), MayDelete: v.who.MayQuietly(acl.Delete, acl.Group(id))}
 	for _, m := range g.Members {
 		row := memberRow{ID: m.ID, Instance: m.InstanceID, Client: m.ClientID, Host: m.Host}
 		for _, partitions := range m.Assigned {
