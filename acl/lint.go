@@ -146,6 +146,22 @@ func findShadowing(b *Binding, candidates []*Binding) *Binding {
 	return nil
 }
 
+// Implied returns the ACLs that allow nothing beyond another ACL, such as one for Describe beside one for Read.
+func (s *Snapshot) Implied() map[Binding]bool {
+	all, implied := s.Matching(&Everything), map[Binding]bool{}
+	index := newShadowIndex(all)
+	for _, b := range all {
+		implied[*b] = b.Permission == Allow && slices.ContainsFunc(index.candidates(b), func(c *Binding) bool {
+			wider := *c
+			if c.Operation.impliedOperations()&(1<<b.Operation) != 0 {
+				wider.Operation = b.Operation
+			}
+			return *c != *b && c.Permission == Allow && wider.includes(b)
+		})
+	}
+	return implied
+}
+
 // includes reports whether b applies wherever other does. The caller has checked that b's pattern covers other's name.
 func (b *Binding) includes(other *Binding) bool {
 	wide, _ := parseHost(b.Host)

@@ -281,6 +281,17 @@ func (s *Snapshot) Unused() []*Binding {
 	return unused
 }
 
+// Uses yields all ACLs, in no order, each with whether it has determined a decision; see [Snapshot.Unused].
+func (s *Snapshot) Uses() iter.Seq2[*Binding, bool] {
+	return func(yield func(*Binding, bool) bool) {
+		for r := range s.allIndexedACLs() {
+			if !yield(&r.Binding, r.used.Load()) {
+				return
+			}
+		}
+	}
+}
+
 // accessQuery holds the inputs of an authorization check: the principal, its address and the operation.
 type accessQuery struct {
 	who     auth.Principal // without groups

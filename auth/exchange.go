@@ -121,6 +121,8 @@ type Failure struct {
 	// User is the principal whose password was wrong. It is zero if the user does not exist. An unknown name must not be shown as a user,
 	// because it may be a password that a person has typed into the wrong field.
 	User Principal
+	// Tried is the user name that the client has sent, whether or not the user exists. Only the audit log may have it.
+	Tried string
 	// Retriable means that the broker closes the connection without a response, so that the client tries again with the same credentials.
 	// Some Kerberos errors are retriable, for example.
 	Retriable bool
@@ -137,6 +139,26 @@ func (f *Failure) Error() string {
 		return f.Reason.Error()
 	}
 	return f.Message + ": " + f.Reason.Error()
+}
+
+// TriedUser returns the user whose login has failed with err, such as User:alice, or "" if the client has named none.
+func TriedUser(err error) string {
+	if f, ok := errors.AsType[*Failure](err); ok && f.Tried != "" {
+		return User(f.Tried).String()
+	}
+	return ""
+}
+
+// withTriedUser returns err with [Failure.Tried], if it is a Failure. It makes a copy, because a directory may return the same
+// error for many logins.
+func withTriedUser(err error, user string) error {
+	f, isFailure := err.(*Failure) //nolint:errorlint // a copy of a wrapped Failure would lose the wrapper
+	if !isFailure {
+		return err
+	}
+	named := *f
+	named.Tried = user
+	return &named
 }
 
 // IsRetriable reports whether err is a retriable [Failure].

@@ -126,12 +126,13 @@ type plainExchange struct {
 
 // Step handles the only token of PLAIN, which has the form [authorization id] NUL user NUL password. The error messages are the
 // same as Apache Kafka's.
-func (e *plainExchange) Step(token []byte) (Step, error) {
+func (e *plainExchange) Step(token []byte) (_ Step, err error) {
 	parts := bytes.SplitN(token, []byte{0}, 4)
 	if len(parts) != 3 {
 		return Step{}, &Failure{Message: fmt.Sprintf("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(parts))}
 	}
 	authzid, user, password := parts[0], string(parts[1]), parts[2]
+	defer func() { err = withTriedUser(err, user) }()
 	switch {
 	case user == "":
 		return Step{}, &Failure{Message: "Authentication failed: username not specified"}

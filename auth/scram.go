@@ -155,7 +155,8 @@ type scramExchange struct {
 	peer  Peer
 
 	started     bool
-	known       error // why the login must fail whatever the proof is, such as an unknown user; nil if the proof decides
+	user        string // the name that the client has sent; empty for a delegation token
+	known       error  // why the login must fail whatever the proof is, such as an unknown user; nil if the proof decides
 	credential  ScramCredential
 	identity    Identity
 	gs2Header   string
@@ -165,7 +166,8 @@ type scramExchange struct {
 }
 
 // Step handles the client-first message in its first call, and the client-final message in its second call.
-func (e *scramExchange) Step(token []byte) (Step, error) {
+func (e *scramExchange) Step(token []byte) (_ Step, err error) {
+	defer func() { err = withTriedUser(err, e.user) }()
 	if !e.started {
 		e.started = true
 		return e.handleClientFirst(token)
@@ -178,6 +180,9 @@ func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
 	first, err := parseScramClientFirst(token)
 	if err != nil {
 		return Step{}, &Failure{Reason: err}
+	}
+	if !first.tokenAuth {
+		e.user = first.user
 	}
 	if first.authzid != "" && first.authzid != first.user {
 		return Step{}, &Failure{Message: differentAuthorizationID,

@@ -8,51 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
-	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// openAudit opens the audit log with the sinks that the configuration names.
-func (b *Broker) openAudit(ctx context.Context, c config.Audit) error {
-	var sinks []audit.Sink
-	if c.LogFile != "" {
-		f, err := audit.Open(ctx, c, b.NodeID, b.Metadata, b.Logger)
-		if err != nil {
-			return fmt.Errorf("barnabas.audit.log.file: %w", err)
-		}
-		sinks = append(sinks, f)
-	}
-	if c.Topic != "" {
-		if err := b.ensureAuditTopic(ctx, c.Topic); err != nil {
-			for _, s := range sinks {
-				_ = s.Close()
-			}
-			return fmt.Errorf("barnabas.audit.topic: %w", err)
-		}
-		b.auditTopic = newAuditTopic(b.Context, c.Topic, b.peers, b.admin.EnsureTopic)
-		sinks = append(sinks, b.auditTopic)
-	}
-	b.Audit = audit.New(audit.Options{DeletesOldest: c.MaxBytes > 0, Sinks: sinks, FailClosed: c.FailClosed, Node: b.NodeID, Logger: b.Logger})
-	return nil
-}
-
-// warnOfUnauditedTopics logs each topic that asks for entries while this broker has no audit log.
-func (b *Broker) warnOfUnauditedTopics(d *metadata.Delta) {
-	if b.opts.Config.Broker().Audit.Enabled() {
-		return
-	}
-	for _, r := range d.Configs {
-		if r.Type == metadata.TopicResource && b.Config().TopicAuditsAccess(d.After.Config(r.Type, r.Name)) {
-			b.Logger.Error("a topic has barnabas.audit.access, but this broker has no audit log; set barnabas.audit.log.file", "topic", r.Name)
-		}
-	}
-}
 
 // ensureAuditTopic creates the topic unless it exists. In a new cluster it waits until there are enough brokers.
 func (b *Broker) ensureAuditTopic(ctx context.Context, name string) error {

@@ -48,6 +48,7 @@ func (b *Broker) checkBrokersAreKnown() error {
 // belong.
 func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) {
 	b.applyQuotaChanges(d, image)
+	b.usage.Apply(d)
 	if removed := b.security.Apply(d, image); removed != nil {
 		b.admin.CloseTokenSessions(removed)
 	}
@@ -86,14 +87,6 @@ func ApplyPermissions(a *acl.StandardAuthorizer, added, removed []*metadata.ACL,
 	}
 	a.Swap(next)
 	return true
-}
-
-// UnusedACLs returns the ACLs that have not decided any request since this broker loaded them.
-func (b *Broker) UnusedACLs() []*acl.Binding {
-	if b.ACLs == nil {
-		return nil
-	}
-	return b.ACLs.Snapshot().Unused()
 }
 
 func newQuotaManager(c config.Quota) *quota.Manager {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/backlog"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/group"
@@ -25,6 +26,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/tenants"
 	"github.com/barnabas-broker/barnabas/broker/tracking"
 	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/broker/usage"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
@@ -76,6 +78,12 @@ type Options struct {
 	// Ports is for tests that start a broker again on the ports that the system chose before. It has the ports of listeners
 	// that are configured with port 0, by listener name.
 	Ports map[string]int
+	// DefaultAudit is the default file of the audit log, or nil. The broker closes it.
+	DefaultAudit *audit.DefaultFile
+	// IsNew is true if no node has run on the data directories before.
+	IsNew bool
+	// NoSync is for tests: the broker does not sync its own files.
+	NoSync bool
 	// Env has the network on which the broker listens and connects to others.
 	Env env.Env
 	// Memory is the budget of the node; nil for one of the broker's own.
@@ -113,11 +121,15 @@ type Broker struct {
 	node       *lifecycle.Node
 	cluster    *lifecycle.ClusterMetrics
 	auditTopic *auditTopic // nil without barnabas.audit.topic
+	usage      *usage.Ledger
 	cpu        cpuMeter
 	drift      *drift.Monitor
 	tenants    *tenants.Monitor
 	review     *tracking.Review
 	budget     *limit.Budget // for the state of all coordinators
+
+	stopCoverage func()        // ends watchCoverage; nil without an audit log
+	auditScans   chan struct{} // limits the searches that read at the same time
 
 	backFromCrash time.Time // when the broker began to serve after an unclean shutdown; zero after a clean one
 

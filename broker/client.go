@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -26,6 +25,7 @@ type client struct {
 	produces  produce.Connection // used only by the goroutine that reads the connection's requests
 	workBegan time.Time          // when the work on the current request began; used only by the same goroutine
 	committer group.Committer
+	login     *audit.Span // nil without a login or an audit log; used only by the same goroutine
 
 	tracking tracking.Conn
 }
@@ -44,6 +44,9 @@ func (c *client) API(key int16) *network.API {
 // Handle implements [network.ConnHandler]. It passes a request to its API's handler.
 func (c *client) Handle(r *network.Request) {
 	r.StartWorkClock(&c.workBegan)
+	if c.login != nil && !c.login.Use(r.Received) {
+		c.login = c.login.ContinueLogin()
+	}
 	// An OffsetCommit is audited only if it resets a group's offsets. AuditBegin needs to know that, so CheckReset runs first.
 	if r.Key == protocol.KeyOffsetCommit {
 		c.Reset = c.h.groupAPIs.CheckReset(r, &c.committer)
@@ -102,6 +105,7 @@ func (c *client) Close() {
 	if id := c.Follower.Load(); id > 0 && c.h.Ctx.Err() == nil {
 		c.h.Replicas.FollowerDisconnected(id - 1)
 	}
+	c.auditClose()
 }
 
 // connectionHandler is the [network.Handler].
@@ -125,31 +129,4 @@ func (h connectionHandler) ConnectionDelay(address netip.Addr) time.Duration {
 		return 0
 	}
 	return h.Quotas.RecordConnection(address, time.Now())
-}
-
-// Authenticated implements [network.Handler]. It records a login in the audit log. If a successful login cannot be recorded and
-// barnabas.audit.fail.closed is set, it returns an error, which closes the connection. A failed login is recorded in the background.
-func (h connectionHandler) Authenticated(c *network.Conn, a *network.Authentication) error {
-	if !h.Audit.Enabled() {
-		return nil
-	}
-	e := audit.Event{Kind: audit.Authentication, Outcome: audit.Succeeded, Peer: acl.HostText(c.Peer().Addr()),
-		Listener: c.Listener().Name(), Connection: c.ID(), Mechanism: a.Mechanism, OldPassword: a.ByOldPassword,
-		Token: a.TokenID, Serial: a.Certificate.Serial, Issuer: a.Certificate.Issuer}
-	e.SetGroups(a.Principal)
-	if token := h.Image().DelegationToken(a.TokenID); token != nil {
-		e.Requester = token.Requester
-	}
-	if a.Principal.Name != "" || a.Principal.Type != "" {
-		e.Principal = a.Principal.String()
-	}
-	if a.Previous.Name != "" || a.Previous.Type != "" {
-		e.Previous = a.Previous.String()
-	}
-	if a.Err != nil {
-		e.Outcome, e.Reason = audit.Failed, a.Err.Error()
-		h.Audit.RecordAsync(e)
-		return nil
-	}
-	return h.Audit.Record(e)
 }

@@ -82,6 +82,7 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 	}
 	b.buildCoordinators()
 	b.backlogs = backlog.New(b.peers, b.shares)
+	b.openUsage()
 	b.registerMethods()
 	b.Replicas = replication.NewManager(b.replicationOptions())
 	b.updates.apply = b.applyToReplicas

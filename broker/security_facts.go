@@ -13,6 +13,7 @@ func (b *Broker) SecurityFacts() *facts.Broker {
 		Summary: facts.Summary{ID: b.NodeID, Version: b.opts.Version, Started: b.opened.UTC(), FIPS: fips.Mode(), Strict: c.IsStrict(),
 			AuditLog:      c.Broker().Audit.Enabled(),
 			EncryptionKey: b.Image().OperatorKey() != ""},
+		UseKnownSince:      b.usage.KnownSince(),
 		TopicCount:         b.Image().TopicCount(),
 		Weaknesses:         c.Weaknesses(),
 		KeepsPasswordTimes: b.opts.Store.Supports(metadata.PasswordTimes) == nil,

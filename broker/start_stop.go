@@ -51,6 +51,7 @@ func (b *Broker) Start(ctx context.Context) error {
 	b.monitors.Go(func() { b.drift.Run(b.Ctx) })
 	b.monitors.Go(func() { b.tenants.Run(b.Ctx) })
 	b.monitors.Go(func() { b.review.Run(b.Ctx) })
+	b.usage.Start()
 	b.ready.Store(true)
 	return nil
 }
@@ -160,8 +161,13 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.backlogs != nil {
 		b.backlogs.Close()
 	}
+	b.usage.Observe() // while the connections are still open
 	b.Sockets.Close()
-	b.Audit.Summarize()
+	defer b.usage.Close()
+	if b.stopCoverage != nil {
+		b.stopCoverage()
+	}
+	b.Audit.Finish()
 	if b.auditTopic != nil {
 		b.auditTopic.flushAndStop()
 	}

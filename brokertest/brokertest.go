@@ -142,7 +142,7 @@ func (b *Broker) loadConfig() error {
 	// A test broker stands in for Apache Kafka, so it has that program's defaults where ours are safer. As overrides, the values would
 	// appear as settings that are not the default, which they are not on Apache Kafka.
 	defaults := map[string]string{"barnabas.durable": "off", "default.replication.factor": "1", "min.insync.replicas": "1",
-		"offsets.retention.minutes": "10080"}
+		"offsets.retention.minutes": "10080", "barnabas.audit.log.file": ""}
 	c, err := config.Load(config.Options{Overrides: b.options, Defaults: defaults, Environ: environment(), SecureListeners: true})
 	if err != nil {
 		return fmt.Errorf("configuration of the broker: %w", err)

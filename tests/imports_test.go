@@ -56,7 +56,9 @@ var allowed = map[string]string{
 	"broker": core + "broker/admin broker/audit broker/backlog broker/coordinator broker/coordinator/internaltopic broker/drift broker/fetch broker/group " +
 		"broker/interbroker broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request " +
 		"broker/reading broker/tracking " +
-		"broker/requestlog broker/activity broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging",
+		"broker/requestlog broker/activity broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging " +
+		"broker/usage",
+	"broker/usage":                     "acl auth metadata",
 	"broker/activity":                  "acl protocol",
 	"broker/admin":                     handler + "broker/audit broker/security",
 	"broker/audit":                     "auth metadata protocol",

@@ -60,3 +60,22 @@ func collectResults(v reflect.Value, name string, results map[string]protocol.Er
 func mayHaveEffect(code protocol.ErrorCode) bool {
 	return code == protocol.None || code == protocol.ErrRequestTimedOut || code == protocol.ErrUnknownServerError
 }
+
+// aclsDeletedByPattern returns a change for each deleted ACL that no filter of the request names exactly. Otherwise a search for a user
+// or a topic would miss the deletion. filters are the changes of the request.
+func aclsDeletedByPattern(filters []audit.Change, resp kmsg.Response) (changes []audit.Change) {
+	deletion, ok := resp.(*kmsg.DeleteACLsResponse)
+	if !ok {
+		return nil
+	}
+	for i, result := range deletion.Results {
+		for _, a := range result.MatchingACLs {
+			c := audit.Change{Resource: fmt.Sprintf("%v:%v:%s", a.ResourceType, a.ResourcePatternType, a.ResourceName),
+				What: fmt.Sprintf("delete ACLs: %v %s %v from %s", a.PermissionType, a.Principal, a.Operation, a.Host)}
+			if isNamed := i < len(filters) && filters[i] == c; a.ErrorCode == 0 && !isNamed {
+				changes = append(changes, c)
+			}
+		}
+	}
+	return changes
+}

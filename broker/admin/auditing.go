@@ -131,6 +131,7 @@ func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
 	// Events with NoPermission may be dropped by the rate limit, so set it only if the response also shows that nothing changed.
 	// The permissions alone do not prove that, because the request may just have removed its own client's permissions.
 	e.NoPermission = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.lacksAllMutatingPermissions(r)
+	e.Changes = append(e.Changes, aclsDeletedByPattern(e.Changes, resp)...)
 	e.HasNoEffect = isValidateOnly(r.Msg) || !slices.ContainsFunc(slices.Collect(maps.Keys(codes)), mayHaveEffect)
 	if reset.Late != nil {
 		h.recordIfReset(e, reset.Late)

@@ -3,6 +3,7 @@ package audit
 import (
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
@@ -34,8 +35,7 @@ type allowanceKey struct {
 // which the bucket will be full again. Each event that is written moves that time forward.
 type eventAllowance struct {
 	whole   time.Time // when the allowance will be fully refilled
-	leftOut int64     // number of events that were not written since the last summary
-	last    Event     // the last event that was not written, without its Changes
+	leftOut tally     // the events that were not written since the last summary
 }
 
 // isWithinAllowance reports whether the client's allowance has room for the event, and if so, charges the event to it. If not, it
@@ -54,6 +54,9 @@ func (l *Log) isWithinAllowance(e *Event) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	what := string(e.Kind) + " " + e.API + " " + e.Mechanism
+	if e.Kind == Authentication {
+		what += " " + string(e.Outcome) // a count of logins must not include closed connections
+	}
 	if e.OldPassword {
 		what += " old" // a separate allowance, so that many logins with the new password do not hide a login with the old password
 	}
@@ -63,12 +66,8 @@ func (l *Log) isWithinAllowance(e *Event) bool {
 		a.whole = now.Add(used)
 		return true
 	}
-	a.leftOut += 1 + e.Repeated
-	a.last = *e
-	a.last.Changes = nil
-	if l.summary == nil {
-		l.summary = time.AfterFunc(l.opts.Every, l.Summarize)
-	}
+	a.leftOut.add(e)
+	l.scheduleSummaryLocked()
 	return false
 }
 
@@ -78,7 +77,7 @@ func (l *Log) allowanceLocked(s allowanceKey, now time.Time) *eventAllowance {
 	if now.Sub(l.looked) >= l.opts.Every {
 		l.looked = now
 		for s, a := range l.allowances {
-			if a.leftOut == 0 && !a.whole.After(now) {
+			if a.leftOut.count == 0 && !a.whole.After(now) {
 				delete(l.allowances, s)
 				if s.client.Network.IsValid() {
 					l.places.Add(s.client.Principal, -1)
@@ -95,26 +94,32 @@ func (l *Log) allowanceLocked(s allowanceKey, now time.Time) *eventAllowance {
 	return l.allowances[s]
 }
 
-// Summarize writes the counts of events that were left out because of their clients' allowances. A timer calls it
-// automatically. The owner of the Log should also call it before stopping the sinks, so that the last counts are not lost.
+func (l *Log) scheduleSummaryLocked() {
+	if l.summary == nil {
+		l.summary = time.AfterFunc(l.opts.Every, l.Summarize)
+	}
+}
+
+// Summarize writes the counts of the events that were left out, and the period in which events were lost. A timer calls it.
 func (l *Log) Summarize() {
 	if !l.Enabled() {
 		return
 	}
-	var summaries []Event
 	l.mu.Lock()
 	if l.summary != nil {
 		l.summary.Stop()
 		l.summary = nil
 	}
+	summaries := l.bursts.takeSummaries()
 	for _, a := range l.allowances {
-		if a.leftOut > 0 {
-			a.last.Repeated = a.leftOut - 1
-			summaries = append(summaries, a.last)
-			a.leftOut, a.last = 0, Event{}
-		}
+		summaries = a.leftOut.appendSummary(summaries)
+	}
+	if !l.lostSince.IsZero() {
+		summaries = append(summaries, l.lossLocked())
+		l.lostSince = time.Time{} // if this entry is lost too, noteResult sets the time again
 	}
 	l.mu.Unlock()
+	slices.SortFunc(summaries, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	for i := range summaries {
 		e := &summaries[i]
 		if e.Outcome == Begun {

@@ -120,8 +120,8 @@ func TestUsersThatWereTriedAreOnRecord(t *testing.T) {
 	now = now.Add(10 * time.Second)
 	try("10.0.0.1", 6, 1)
 	var e Event
-	if err := json.Unmarshal(m.lines[5+maxVariants], &e); err != nil || e.Repeated != 495 || len(m.lines) != 5+maxVariants+6 {
-		t.Errorf("%v, %+v, %d lines: want 495 repeated", err, e, len(m.lines))
+	if err := json.Unmarshal(m.lines[5+maxVariants], &e); err != nil || e.Repeated != 99 || len(m.lines) != 5+maxVariants+6 {
+		t.Errorf("%v, %+v, %d lines: want the 99 repetitions of this user", err, e, len(m.lines))
 	}
 	// All addresses together have a bound too.
 	now, m.lines = now.Add(time.Minute), nil

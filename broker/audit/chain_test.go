@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
@@ -285,9 +287,14 @@ func TestChainBeginsBesideOldFileAndSurvivesNewKey(t *testing.T) {
 	c.writeAndNote(1)
 	c.wantFaults()
 	var numbers []int64
-	_, err := Read(t.Context(), c.path, func(e *Entry) error {
-		numbers = append(numbers, e.Seq)
-		return nil
+	err := visitPages(t, c.path, adminapi.AuditScan{}, func(page adminapi.AuditPage) {
+		for line := range bytes.Lines(page.Lines) {
+			var l link
+			if !page.IsUnchained {
+				must(t, json.Unmarshal(line, &l))
+			}
+			numbers = append(numbers, l.Seq)
+		}
 	})
 	if err != nil || !slices.Equal(numbers, []int64{0, 1, 2, 3}) {
 		t.Error(numbers, err)

@@ -13,7 +13,10 @@
 // If barnabas.audit.key.file is set, later changes to a node's audit file can be detected. The lines then form a chain: each is
 // numbered, is signed with the key, and contains the signature of the line before it (chain.go). The node saves the range of
 // entries that its files must contain, the [Head], in the cluster's metadata (chained_file.go). [Verify] checks the files against
-// the key and the head, and [Read] lists their entries.
+// the key and the head.
+//
+// A search must find all that happened in a period, or say what it cannot know. So the use of a connection is recorded as a [Span],
+// and entries of the kind [Coverage] say what the logs lack. [Scan] selects lines from the files, and package auditsearch evaluates them.
 //
 // Any number of goroutines may use a Log. With [Options.FailClosed], [Log.Record] waits until the event is stored, and the caller
 // must not perform the action if that fails.

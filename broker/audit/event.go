@@ -14,7 +14,8 @@ const (
 	Authentication Kind = "authentication" // a client authenticated, or failed to
 	Authorization  Kind = "authorization"  // a request was denied because a permission is missing
 	Administration Kind = "administration" // a request or the node itself changed the cluster, or tried to
-	Access         Kind = "access"         // a connection began to read or write a topic that has barnabas.audit.access
+	Access         Kind = "access"         // a connection reads or writes a topic that has barnabas.audit.access
+	Coverage       Kind = "coverage"       // something has changed what the audit logs contain; see coverage.go
 )
 
 // Outcome is the result of what the event records.
@@ -27,6 +28,10 @@ const (
 	Failed    Outcome = "failed"
 	Denied    Outcome = "denied"
 	Allowed   Outcome = "allowed" // an access was authorized; it may still fail, or find no records
+
+	Continued Outcome = "continued" // a connection is still in use after the [Span] of its login
+	Ended     Outcome = "ended"     // a [Span] is over
+	Closed    Outcome = "closed"    // the node has closed a connection, because its credential or its session has ended
 )
 
 // Event is one entry of the audit log. Empty fields are omitted from its JSON.
@@ -36,8 +41,15 @@ type Event struct {
 	Kind    Kind      `json:"kind"`
 	Outcome Outcome   `json:"outcome"`
 
+	// Until is set in the two entries of a [Span]. In the first, it is the time at which the span ends at the latest. In the one
+	// with the outcome Ended, it is the last use, and Since is the Time of the first entry. In a count of events, Since is
+	// the time of the first event.
+	Since time.Time `json:"since,omitzero"`
+	Until time.Time `json:"until,omitzero"`
+
 	// The client and its connection.
 	Principal  string `json:"principal,omitempty"`
+	Tried      string `json:"tried,omitempty"`    // in a failed login: the user that the client has named, which need not exist
 	Previous   string `json:"previous,omitempty"` // principal of the connection before this authentication
 	Peer       string `json:"peer,omitempty"`
 	Listener   string `json:"listener,omitempty"`
@@ -68,7 +80,7 @@ type Event struct {
 	Reason string `json:"reason,omitempty"`
 
 	Changes []Change `json:"changes,omitempty"`
-	// Repeated is the number of similar events that were not written since the last one that was.
+	// Repeated is the number of further events that this entry stands for.
 	Repeated int64 `json:"repeated,omitempty"`
 
 	// NoPermission is true if the client lacks every permission that a request of this API needs in order to change anything. The

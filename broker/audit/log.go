@@ -31,6 +31,9 @@ type Options struct {
 	// events.
 	DeletesOldest bool
 	Sinks         []Sink
+	// Default is the default file, or nil. It is one more sink, but if there are others, an event counts as stored without it.
+	// Otherwise a file that the operator has not asked for could stop the actions that wait for the log.
+	Default Sink
 	// FailClosed makes Record wait until the event is stored, and return an error if that fails. The caller must then not
 	// do what it wanted to record. Otherwise a failure is only logged and counted.
 	FailClosed bool
@@ -57,6 +60,9 @@ type Log struct {
 	places     limit.FairShare[auth.Principal] // limits how many per-address entries each principal has in allowances
 	looked     time.Time                       // when allowances was last searched for entries to forget
 	summary    *time.Timer                     // calls Summarize; nil while there are no omitted events to report
+	bursts     bursts
+	spans      map[*Span]struct{} // those that have not ended
+	lostSince  time.Time          // the time of the oldest lost event that no entry reports yet; zero if there is none
 }
 
 // maxClientIDBytes is the length to which a client id is truncated, because one request can cause thousands of events that each
@@ -73,8 +79,12 @@ func New(opts Options) *Log {
 		opts.Now = time.Now
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	if len(opts.Sinks) == 0 && opts.Default != nil {
+		opts.Sinks, opts.Default = []Sink{opts.Default}, nil
+	}
 	return &Log{opts: opts, repeats: LogLimiter{Every: opts.Every, Most: mostLines}, failing: LogLimiter{Every: opts.Every, Most: 1},
 		changeLines: LogLimiter{Every: opts.Every, Most: mostChangeLines},
+		spans:       map[*Span]struct{}{},
 		allowances:  map[allowanceKey]*eventAllowance{}, places: limit.FairShare[auth.Principal]{Max: mostLines}}
 }
 
@@ -91,42 +101,49 @@ const storeTimeout = 10 * time.Second
 // Record writes the event to every sink. With Options.FailClosed, it waits until all sinks have stored the event, and
 // returns an error if any of them fails. Use RecordAsync if the caller continues whether or not the event is stored.
 func (l *Log) Record(e Event) error {
-	if !l.FailClosed() {
-		l.RecordAsync(e)
-		return nil
-	}
+	_, err := l.record(e, l.FailClosed())
+	return err
+}
+
+// record also reports whether the event has an entry of its own, instead of being counted.
+func (l *Log) record(e Event, waits bool) (hasEntry bool, _ error) {
 	l.logChanges(&e)
+	if !waits {
+		return l.Enabled() && l.writeRateLimited(e, func(error) {}), nil
+	}
 	stored := make(chan error, 1)
-	l.writeRateLimited(e, func(err error) { stored <- err })
+	hasEntry = l.writeRateLimited(e, func(err error) { stored <- err })
 	late := time.NewTimer(storeTimeout)
 	defer late.Stop()
 	select {
 	case err := <-stored:
 		if err != nil {
-			return fmt.Errorf("write an audit event: %w", err)
+			return false, fmt.Errorf("write an audit event: %w", err)
 		}
-		return nil
+		return hasEntry, nil
 	case <-late.C:
-		return fmt.Errorf("an audit event was not written within %v", storeTimeout)
+		return false, fmt.Errorf("an audit event was not written within %v", storeTimeout)
 	}
 }
 
 // RecordAsync writes the event to every sink and does not wait for them.
-func (l *Log) RecordAsync(e Event) {
-	l.logChanges(&e)
-	if l.Enabled() {
-		l.writeRateLimited(e, func(error) {})
+func (l *Log) RecordAsync(e Event) { _, _ = l.record(e, false) }
+
+// complete sets the fields that the caller leaves to the Log.
+func (l *Log) complete(e *Event) {
+	if e.Time.IsZero() {
+		e.Time = l.opts.Now()
 	}
+	e.Node, e.ClientID = l.opts.Node, e.ClientID[:min(len(e.ClientID), maxClientIDBytes)]
 }
 
-// writeRateLimited writes the event to every sink, and calls stored when all have finished. Repeated denials and failed
-// authentications are written only once per Options.Every, with a count of the omitted ones. If such events come from one
-// address and differ only in their reason, the first few different reasons are written too. Successful logins and events
-// with NoPermission are written only within their client's rate limit; see [eventAllowance].
-func (l *Log) writeRateLimited(e Event, stored func(error)) {
-	e.Time, e.Node = l.opts.Now(), l.opts.Node
-	e.ClientID = e.ClientID[:min(len(e.ClientID), maxClientIDBytes)]
-	if (e.NoPermission || (e.Kind == Authentication && e.Outcome == Succeeded)) && !l.isWithinAllowance(&e) {
+// writeRateLimited writes the event to every sink, and calls stored when all have finished. It returns false if the event is only
+// counted. That happens to denials and failed logins that repeat (see [bursts]). It also happens to other logins, and to events with
+// NoPermission, if their client is over its rate limit (see [eventAllowance]).
+func (l *Log) writeRateLimited(e Event, stored func(error)) bool {
+	l.complete(&e)
+	isRejection := e.Kind == Authorization || (e.Kind == Authentication && e.Outcome == Failed)
+	if (e.NoPermission || (e.Kind == Authentication && !isRejection)) && !l.isWithinAllowance(&e) {
 		switch {
 		// With FailClosed, an administrative request is recorded before it is executed. This client lacks the permission now, but
 		// could gain it before the request is executed, and its change would then have no such record. So we return an error,
@@ -140,31 +157,14 @@ func (l *Log) writeRateLimited(e Event, stored func(error)) {
 		default:
 			stored(nil)
 		}
-		return
+		return false
 	}
-	if e.Kind == Authorization || (e.Kind == Authentication && e.Outcome == Failed) {
-		// The reason of a failed authentication contains the user name that was tried. We pass the reason as the variant, so that
-		// an attempt with another user name is written too, instead of being counted as a repetition.
-		subject := e.Peer + " " + e.Token + " " + e.Serial + " " + e.Resource
-		skipped, ok := l.repeats.AllowVariant(e.Principal+" "+networkOf(e.Peer),
-			fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), subject, e.Reason, e.Time)
-		if !ok {
-			stored(nil)
-			return
-		}
-		e.Repeated = skipped
-		for _, text := range []*string{&e.Resource, &e.Reason} {
-			*text = (*text)[:min(len(*text), eventBytes)]
-		}
-		if len(e.Grant) > 2*eventBytes {
-			e.Grant = "" // drop the command, because a truncated command would do something else
-		}
-		if l.opts.DeletesOldest && !l.isWithinAllowance(&e) {
-			stored(nil)
-			return
-		}
+	if isRejection && !l.admitRejection(&e) {
+		stored(nil)
+		return false
 	}
 	l.writeToSinks(&e, stored)
+	return true
 }
 
 // writeToSinks gives the lines of an event to every sink, and calls stored when all have finished.
@@ -192,14 +192,34 @@ func (l *Log) writeToSinks(e *Event, stored func(error)) {
 		for _, s := range l.opts.Sinks {
 			s.Write(line, done)
 		}
+		if l.opts.Default != nil {
+			l.opts.Default.Write(line, func(err error) { l.noteResult(e, err) })
+		}
 	}
 }
 
-// countResult counts an event as written or as lost. It logs a failed write, at most once per Options.Every.
+// countResult counts an event as written or as lost.
 func (l *Log) countResult(e *Event, err error) {
 	l.broken.Store(err != nil)
 	if err == nil {
 		l.written.Add(1)
+	}
+	l.noteResult(e, err)
+}
+
+// noteResult remembers a loss, so that an entry reports it when writes succeed again. It logs a failed write, at most once per
+// Options.Every.
+func (l *Log) noteResult(e *Event, err error) {
+	l.mu.Lock()
+	began := cmp.Or(e.Since, e.Time)
+	switch {
+	case err != nil && (l.lostSince.IsZero() || began.Before(l.lostSince)):
+		l.lostSince = began
+	case err == nil && !l.lostSince.IsZero():
+		l.scheduleSummaryLocked()
+	}
+	l.mu.Unlock()
+	if err == nil {
 		return
 	}
 	l.lost.Add(1)
@@ -264,13 +284,26 @@ func (l *Log) Counts() (written, lost int64) {
 	return l.written.Load(), l.lost.Load()
 }
 
-// Close writes the last counts and closes the sinks.
+// Finish writes all that the Log still holds: the ends of spans, and the last counts.
+func (l *Log) Finish() {
+	if l.Enabled() {
+		for _, s := range l.openSpans() {
+			s.End()
+		}
+		l.Summarize()
+	}
+}
+
+// Close calls Finish, and closes the sinks.
 func (l *Log) Close() error {
 	if l == nil {
 		return nil
 	}
-	l.Summarize()
+	l.Finish()
 	var errs []error
+	if l.opts.Default != nil {
+		errs = append(errs, l.opts.Default.Close())
+	}
 	for _, s := range l.opts.Sinks {
 		errs = append(errs, s.Close())
 	}

@@ -22,7 +22,7 @@ func checkAndReadKeys(c config.Audit) (keys.Ring, error) {
 	if c.KeyFile == "" && c.MaxBytes <= 0 {
 		return nil, nil
 	}
-	if info, err := os.Lstat(c.LogFile); c.LogFile == "" || (err == nil && !info.Mode().IsRegular()) {
+	if info, err := os.Lstat(c.LogFile); (c.LogFile == "" && !c.HasDefaultFile) || (err == nil && !info.Mode().IsRegular()) {
 		return nil, errors.New("barnabas.audit.key.file and barnabas.audit.log.max.bytes need a regular file in barnabas.audit.log.file")
 	}
 	if c.KeyFile == "" {

@@ -4,13 +4,11 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
 	"iter"
 	"os"
-	"strings"
 )
 
 // fileLine is one line of a file.
@@ -19,6 +17,7 @@ type fileLine struct {
 	number int64  // from 1
 	text   []byte // without the line end; valid until the next line is read
 	isTorn bool   // it has no line end
+	end    int64  // how many bytes have been read up to the end of the line
 }
 
 // readMaxBytes is the length at which a reader cuts a line. No entry is so long.
@@ -31,6 +30,7 @@ func linesOf(f *os.File) iter.Seq2[fileLine, error] {
 		l := fileLine{file: f.Name()}
 		for {
 			part, err := r.ReadSlice('\n')
+			l.end += int64(len(part))
 			part = bytes.TrimSuffix(part, []byte("\n"))
 			l.text = append(l.text, part[:min(len(part), readMaxBytes-len(l.text))]...)
 			if errors.Is(err, bufio.ErrBufferFull) {
@@ -105,29 +105,4 @@ func visitLog(ctx context.Context, path string, infixes []string, visit func(fil
 		return nil
 	}
 	return visitFile(ctx, active, visit)
-}
-
-// Entry is an event that was read from a file.
-type Entry struct {
-	Seq int64 `json:"seq,omitempty"` // its number in the chain; 0 if it was written without a key
-	Event
-}
-
-// Read calls visit for each entry of the audit file at path and of its rotated files, oldest first. It does not verify
-// them. It returns the number of whole lines that are not entries.
-func Read(ctx context.Context, path string, visit func(*Entry) error) (unreadable int64, err error) {
-	err = visitLog(ctx, path, []string{plainInfix, chainInfix}, func(l fileLine) error {
-		var e Entry
-		if json.Unmarshal(l.text, &e) == nil && e.Kind != "" {
-			if strings.HasPrefix(l.file, path+plainInfix) {
-				e.Seq = 0 // Verify does not read these files, so their lines must not pass for entries of the chain
-			}
-			return visit(&e)
-		}
-		if !l.isTorn {
-			unreadable++
-		}
-		return nil
-	})
-	return unreadable, err
 }

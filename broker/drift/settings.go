@@ -175,6 +175,9 @@ func settingsFromEntries(entries []config.Entry) Settings {
 			if (e.IsSensitive && e.Source != kmsg.ConfigSourceDefaultConfig) || d.text(key) != "" {
 				text = "set"
 			}
+			if key == "barnabas.audit.log.file" && d.text(key) == "off" {
+				text = "off"
+			}
 			s[key] = Value{Text: text, Written: key + " " + text, Source: e.Source}
 		}
 	}

@@ -139,19 +139,19 @@ func TestAdministrativeChangesAreRecordedWithoutSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	var records []*kgo.Record
+	// Entries about coverage are written in the background, so the two sinks may have them at different places.
+	isCoverage := func(line string) bool { return strings.Contains(line, `"kind":"coverage"`) }
+	var records []string
 	for len(records) < len(found) {
 		fetches := client.PollFetches(t.Context())
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
 		}
-		records = append(records, fetches.Records()...)
+		fetches.EachRecord(func(r *kgo.Record) { records = append(records, string(r.Value)) })
+		records = slices.DeleteFunc(records, isCoverage)
 	}
-	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	for i, r := range records {
-		if string(r.Value) != lines[i] {
-			t.Errorf("record %d is %s, the file has %s", i, r.Value, lines[i])
-		}
+	if lines := slices.DeleteFunc(strings.Split(strings.TrimSpace(string(text)), "\n"), isCoverage); !slices.Equal(records, lines) {
+		t.Errorf("the topic has %s, the file has %s", records, lines)
 	}
 }
 
@@ -164,6 +164,7 @@ func TestUnrecordedChangeIsRejectedWhenAuditFailsClosed(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
+	testkit.Eventually(t, "the audit log to fail", func() bool { return inspect.Broker(b).Audit.Record(audit.Event{}) != nil })
 	w := fixture.Dial(t, b)
 	w.Send(sweep.Request(protocol.KeyCreateTopics, 5, "orders"))
 	if _, _, err := w.Receive(); err == nil {

@@ -290,6 +290,7 @@ func (c *Conn) authenticate(frame []byte) (bool, error) {
 	}
 	if v.Expired {
 		c.server.Metrics.ExpiredSessions.Add(1)
+		c.noteRevocation(sessionExpired)
 		c.logger().Info("closing a connection whose session has expired", "principal", c.session.Load().Principal.String())
 		return false, errNotAuthenticated
 	}

@@ -264,7 +264,7 @@ func (s *Server) HasSession(match func(*Session) bool) bool {
 }
 
 // CloseConnections closes the connections for whose session match returns true, or all connections if match is nil. If
-// reason is not empty, it is logged for each connection.
+// reason is not empty, it is logged for each connection, and becomes its [Conn.Revocation].
 func (s *Server) CloseConnections(reason string, match func(*Session) bool) {
 	var selected []*Conn
 	s.mu.Lock()
@@ -278,6 +278,7 @@ func (s *Server) CloseConnections(reason string, match func(*Session) bool) {
 		if reason != "" {
 			session := c.session.Load()
 			c.logger().Info("closing a connection", "reason", reason, "principal", session.Principal.String(), "token", session.TokenID)
+			c.noteRevocation(reason)
 		}
 		c.close()
 	}

@@ -34,6 +34,7 @@ func (r *Request) Upgrade(newHandler func() FrameHandler) error {
 			c.stopAuthTimer()
 			c.authTimer.start(at, func() {
 				c.server.Metrics.ExpiredSessions.Add(1)
+				c.noteRevocation(sessionExpired)
 				c.Abort()
 			})
 		}

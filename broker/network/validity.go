@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/auth"
 )
@@ -13,6 +14,8 @@ import (
 type watchedCredentials struct {
 	certificate, password auth.Validity // guarded by Conn.mu; each may be nil
 	failedBefore          bool          // the previous check failed; only closeInvalid uses this field
+
+	revocation atomic.Pointer[string] // see Conn.Revocation
 }
 
 // watchCredential stores the check v in field, which must point to a field of c.credentials.
@@ -52,6 +55,21 @@ func (s *Server) closeInvalid() {
 			continue
 		}
 		c.logger().Info("closing a connection: its credential is no longer valid", "principal", c.session.Load().Principal.String(), "reason", err)
+		c.noteRevocation("its credential is no longer valid: " + err.Error())
 		c.Abort()
 	}
+}
+
+// sessionExpired is the reason for closing a connection whose client has not authenticated again in time.
+const sessionExpired = "its session has expired"
+
+// noteRevocation notes why the server is about to close a connection that its client may no longer use.
+func (c *Conn) noteRevocation(reason string) { c.credentials.revocation.CompareAndSwap(nil, &reason) }
+
+// Revocation returns why the server has closed the connection, if its credential or its session has ended. Otherwise it returns "".
+func (c *Conn) Revocation() string {
+	if reason := c.credentials.revocation.Load(); reason != nil {
+		return *reason
+	}
+	return ""
 }

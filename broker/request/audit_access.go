@@ -18,12 +18,13 @@ type recordedAccesses struct {
 	// mu is also held while an audit entry is written. So other requests of the connection wait until the entry is in the audit log, and
 	// cannot read or write the audited topic earlier.
 	mu       sync.Mutex
-	recorded map[access]bool
-	pruneAt  int       // when recorded reaches this size, its keys for deleted topics and earlier logins are removed
-	failed   time.Time // when the write of an entry last failed
+	recorded map[access]*audit.Span // the span is nil for a follower
+	isClosed bool                   // the connection has closed
+	pruneAt  int                    // when recorded reaches this size, its keys for deleted topics and earlier logins are removed
+	failed   time.Time              // when the write of an entry last failed
 }
 
-// access identifies a read or write that needs one audit entry per connection.
+// access identifies a read or write that needs audit entries of its own.
 type access struct {
 	principal auth.Principal // a connection can change its principal; see barnabas.su.enable
 	token     string         // the id of the delegation token, which a re-authentication can change
@@ -39,14 +40,14 @@ var errAccessNotRecorded = protocol.Errorf(protocol.ErrKafkaStorageError, "The a
 
 // AuditsAccess reports whether this broker records the reads and writes of a topic.
 func (c *Context) AuditsAccess(image *metadata.Image, topic string) bool {
-	return c.Audit.Enabled() && c.Config().TopicAuditsAccess(image.Config(metadata.TopicResource, topic))
+	return c.Audit.Enabled() && metadata.IsTrue(image.Config(metadata.TopicResource, topic)[metadata.AuditAccessKey])
 }
 
-// AuditAccess records the first read or write of a topic by a connection, if barnabas.audit.access is set for the topic. Handlers call it
+// AuditAccess records a read or write of a topic in an [audit.Span], if barnabas.audit.access is set for the topic. Handlers call it
 // after they have authorized op, and before they read or write records. If it returns an error, they must respond with that error.
 //
 // For the fetch of a follower, op is ClusterAction. AuditAccess then neither waits nor fails, because replication must not depend on the
-// audit log.
+// audit log. It records only the first fetch of a connection.
 func (c *Context) AuditAccess(r *network.Request, image *metadata.Image, op acl.Operation, topic string) error {
 	if !c.AuditsAccess(image, topic) {
 		return nil
@@ -57,14 +58,15 @@ func (c *Context) AuditAccess(r *network.Request, image *metadata.Image, op acl.
 	}
 	client := ClientOf(r)
 	if client.accesses.Load() == nil {
-		client.accesses.CompareAndSwap(nil, &recordedAccesses{recorded: map[access]bool{}})
+		client.accesses.CompareAndSwap(nil, &recordedAccesses{recorded: map[access]*audit.Span{}})
 	}
 	a := client.accesses.Load()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.recorded[key] {
+	if open, isKnown := a.recorded[key]; (isKnown && op == acl.ClusterAction) || open.Use(time.Now()) {
 		return nil
 	}
+	var span *audit.Span
 	e := Event(r, audit.Access, audit.Allowed)
 	e.Operation, e.Resource = op.Name(), "Topic:"+topic
 	switch {
@@ -72,18 +74,39 @@ func (c *Context) AuditAccess(r *network.Request, image *metadata.Image, op acl.
 		c.Audit.RecordAsync(e)
 	case time.Since(a.failed) < accessRetryPause:
 		return errAccessNotRecorded
-	case c.Record(r, e) != nil:
-		a.failed = time.Now()
-		return errAccessNotRecorded
+	default:
+		var err error
+		c.waitForAudit(r, func() { span, err = c.Audit.BeginSpan(e) })
+		if err != nil {
+			a.failed = time.Now()
+			return errAccessNotRecorded
+		}
+	}
+	if a.isClosed { // a parked request has outlived its connection
+		span.End()
 	}
 	// A connection can outlive many topics and logins, so the map would grow without limit. Remove the keys that are no longer in use.
 	// The next scan comes only when the map has doubled, which keeps the average cost constant.
 	if len(a.recorded) >= a.pruneAt {
-		maps.DeleteFunc(a.recorded, func(old access, _ bool) bool {
+		maps.DeleteFunc(a.recorded, func(old access, _ *audit.Span) bool {
 			return old.principal != key.principal || old.token != key.token || image.TopicByID(old.topic) == nil
 		})
 		a.pruneAt = 2*len(a.recorded) + 16
 	}
-	a.recorded[key] = true
+	a.recorded[key] = span
 	return nil
+}
+
+// EndAccesses ends the spans of a connection that has closed.
+func (c *Client) EndAccesses() {
+	a := c.accesses.Load()
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.isClosed = true
+	for _, span := range a.recorded {
+		span.End()
+	}
 }

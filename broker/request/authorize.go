@@ -203,9 +203,15 @@ func (c *Context) AuditCreation(r *network.Request, outcome audit.Outcome, names
 // Record writes the event of a request to the audit log; see [audit.Log.Record]. With barnabas.audit.fail.closed, it blocks until the
 // event is written, and that time does not count against the client's quota.
 func (c *Context) Record(r *network.Request, e audit.Event) (err error) {
-	if !c.Audit.FailClosed() {
-		return c.Audit.Record(e)
-	}
-	r.Wait(network.ForService, network.OwnDeadline, func(context.Context) { err = c.Audit.Record(e) })
+	c.waitForAudit(r, func() { err = c.Audit.Record(e) })
 	return err
+}
+
+// waitForAudit calls record, which waits for the audit log if barnabas.audit.fail.closed is set.
+func (c *Context) waitForAudit(r *network.Request, record func()) {
+	if !c.Audit.FailClosed() {
+		record()
+		return
+	}
+	r.Wait(network.ForService, network.OwnDeadline, func(context.Context) { record() })
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -53,6 +54,8 @@ type Context struct {
 	UsesClusterSecret bool                    // the nodes recognize each other by a cluster secret; see decideByClusterSecret
 	Audit             *audit.Log              // nil if there is no audit log
 	LogLimiter        audit.LogLimiter        // rate-limits the log lines that clients can cause; see LimitedLogger
+	// OnLogin is called after each successful login, at any listener for clients. It may be nil.
+	OnLogin func(auth.Principal)
 	// PermissionChanges is incremented when the ACLs change, or the groups to which principals belong; see [AccessView].
 	PermissionChanges atomic.Int64
 	// OnDenial is called each time the authorizer denies an action, in the goroutine of the request. It may be nil.

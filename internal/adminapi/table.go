@@ -23,7 +23,8 @@ func Methods() []*Info {
 		Clients.Info(), TopicTraffic.Info, ClientEvidence.Info,
 		LagSeconds.Info, Backlogs.Info,
 		GroupChanges.Info, DescribeGroupActivity.Info, CanTakeOver.Info, WaitingDeletions.Info,
-		SecurityFacts.Info, CheckNames.Info, UnusedACLs.Info(), Passwords.Info(),
+		SecurityFacts.Info, CheckNames.Info, UnusedACLs.Info(), Passwords.Info(), UserUses.Info(),
+		ScanAudit.Info, ListUnwrittenAudit.Info(), AuditTopicState.Info,
 		PasswordSalts.Info, ChangePassword.Info, ExpireOldPassword.Info, UserTokens.Info(), ExpireToken.Info,
 		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
 		MirrorStatus.Info(), MirrorTopicStates.Info, CheckMirror.Info(), PutMirror.Info, DeleteMirror.Info, PauseMirror.Info,
@@ -293,17 +294,38 @@ var (
 	}, nil)
 
 	UnusedACLs = newPaged[None](Info{
-		Name: "security.unused-acls", Doc: "the ACLs that have decided no request since the broker's start",
+		Name: "security.unused-acls", Doc: "the ACLs that have decided no request since the broker's start, and since when they are unused",
 		OnCluster: all(acl.DescribeConfigs, acl.Describe),
 		IsCharged: true,
-	}, nil, (*acl.Binding).String)
+	}, nil, func(u facts.UnusedACL) string { return u.String() })
 
 	Passwords = newPaged[None](Info{
 		Name: "security.passwords", Doc: "the users that have a password, and when it was set",
 		OnCluster: all(acl.DescribeConfigs, acl.Describe),
 		IsCharged: true,
 	}, nil, func(p facts.Password) string { return p.User })
+
+	UserUses = newPaged[None](Info{
+		Name: "security.user-uses", Doc: "the last logins and the open connections of users, and the deleted users that ACLs still name",
+		OnCluster: all(acl.DescribeConfigs, acl.Describe),
+		IsCharged: true,
+	}, nil, func(u facts.UserUse) string { return u.User })
 )
+
+// The search of the audit log. It names every resource, so it needs Read on [AuditTopic] besides the permissions of the security report.
+var (
+	ScanAudit = newMethod[AuditScan, AuditPage](auditRow("scan", "a page of the lines of the broker's audit log that have a time and a text"), nil)
+
+	ListUnwrittenAudit = newPaged[AuditScan](auditRow("unwritten", "the last uses of open connections, which the audit log does not have yet"),
+		nil, func(u UnwrittenAudit) string { return u.Key })
+
+	AuditTopicState = newMethod[AuditedTopic, string](auditRow("topic-state", "whether a topic exists and has barnabas.audit.access"), nil)
+)
+
+func auditRow(name, doc string) Info {
+	return Info{Name: "audit." + name, Doc: doc + "; the topic of its permission is `" + AuditTopic + "`",
+		OnCluster: all(acl.DescribeConfigs, acl.Describe), OnTopics: acl.Read, IsCharged: true}
+}
 
 // A change of password that keeps the old one valid. These need the same right as AlterUserScramCredentials.
 var (

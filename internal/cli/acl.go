@@ -68,13 +68,34 @@ func aclListCommand() *command {
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				list, err := ops.SelectACLs(ctx, a.AsClient(), o.SelectedFilters(p))
-				if err != nil {
-					return err
+				filters := o.SelectedFilters(p)
+				list, err := ops.SelectACLs(ctx, a.AsClient(), filters)
+				if err == nil {
+					err = e.showACLs(list)
 				}
-				return e.showACLs(list)
+				if err == nil && o.PatternTypeName == "" && e.output != "json" {
+					e.hintAtWiderACLs(ctx, a, filters, list)
+				}
+				return err
 			})
 		},
+	}
+}
+
+// hintAtWiderACLs counts the prefixed and * ACLs that apply to the listed names too. Without the hint, the list would seem to answer
+// who may use a topic.
+func (e *env) hintAtWiderACLs(ctx context.Context, a *admin, filters []acl.Filter, listed []acl.Binding) {
+	filters = slices.DeleteFunc(filters, func(f acl.Filter) bool { return f.ResourceName == nil || f.ResourceType == acl.ClusterResource })
+	if len(filters) == 0 {
+		return
+	}
+	for i := range filters {
+		filters[i].PatternType = acl.MatchPattern
+	}
+	wider, _ := ops.SelectACLs(ctx, a.AsClient(), filters) // the list itself is complete without the hint
+	if wider = slices.DeleteFunc(wider, func(b acl.Binding) bool { return slices.Contains(listed, b) }); len(wider) > 0 {
+		printLine(e.Stderr, "not listed: %s for a prefix or * that also %s; add --resource-pattern-type match",
+			ops.FormatCount(len(wider), "ACL"), map[bool]string{true: "applies", false: "apply"}[len(wider) == 1])
 	}
 }
 

@@ -44,7 +44,7 @@ which broker it is. The ACLs come from that broker, and need Describe and Descri
 				if err != nil {
 					return err
 				}
-				found := authorizer.Snapshot().Lint(acl.LintOptions{TopicExists: func(name string) bool { return m.Topics.Has(name) }})
+				found := authorizer.Snapshot().Lint(acl.LintOptions{TopicExists: func(name string) bool { return m.Topics.Has(name) || name == adminapi.AuditTopic }})
 				found = e.lintDeniedNames(ctx, a, authorizer.Snapshot(), found)
 				if adminURL != "" {
 					unused, err := a.unusedACLs(ctx, m, adminURL)
@@ -52,7 +52,7 @@ which broker it is. The ACLs come from that broker, and need Describe and Descri
 						return err
 					}
 					for _, b := range unused {
-						found = append(found, acl.Finding{Kind: acl.Idle, Binding: b, Text: "has not decided any request since the broker started"})
+						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &b.Binding, Text: "has not decided any request since the broker started"})
 					}
 				}
 				if err := e.showFindings(found); err != nil {
@@ -132,7 +132,7 @@ func (e *env) showFindings(found []acl.Finding) error {
 
 // unusedACLs returns the ACLs that a broker has not used since it started. The administration port of that broker has no login,
 // so it shows no ACLs. It only identifies the broker, which is then asked with the login of this command.
-func (a *admin) unusedACLs(ctx context.Context, m kadm.Metadata, adminPort string) ([]*acl.Binding, error) {
+func (a *admin) unusedACLs(ctx context.Context, m kadm.Metadata, adminPort string) ([]facts.UnusedACL, error) {
 	cluster, node, err := identifyNode(ctx, adminPort)
 	if err != nil {
 		return nil, &session.Failure{What: "cannot query the administration port", Cause: err,

@@ -48,7 +48,7 @@ func TestAuditSearchAndVerify(t *testing.T) {
 	finish(http.Get("http://" + b.Address("CONSOLE") + "/topics/pay/records?from=oldest"))
 	want(search("--topic", "pay", "--operation", "write", "-o", "json"), `^\{"seq":.*"barnabas-rest".*\n$`)
 	want(search("--kind", "access", "--operation", "read", "-o", "json"), `"barnabas-console"`)
-	want(search("--topic", "pay", "--kind", "administration", "--since", "-1h", "--principal", "ANONYMOUS"), `^\S+ 1/1 .*CreateTopics.*\n$`)
+	want(search("--topic", "pay", "--kind", "administration", "--since", "-1h", "--principal", "ANONYMOUS"), `^\S+ 1/[23] .*CreateTopics.*\n$`)
 	want(search("--until", "-1h")+search("--principal", "User:bob"), `^$`)
 	o.run(2, "audit", "search", path, "--kind", "read")
 	o.run(1, "audit", "search", path+"x")

@@ -20,6 +20,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
@@ -36,6 +37,7 @@ const (
 	adminFile      = "admin.properties"
 	nodeFile       = "server.properties"
 	nodeKeyFile    = "broker.pem"
+	auditKeyFile   = "audit.key" // of the chains of the audit logs; the same for all nodes
 )
 
 const defaultLogDirs = "/var/lib/barnabas"
@@ -181,7 +183,7 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	secret := make([]byte, 32)
 	rand.Read(secret)
 	w.common = "barnabas.cluster.secret=" + hex.EncodeToString(secret) + "\n" + w.ensemble.properties(w.secure)
-	if w.size > 1 {
+	if w.size > 1 || w.secure {
 		w.common += noAutoCreation + "\n"
 	}
 	if err := w.ensemble.writeFiles(temporary); err != nil {
@@ -189,6 +191,12 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	}
 	if w.secure {
 		if err := w.createCAAndAdminCredentials(temporary, nodes); err != nil {
+			return err
+		}
+		if _, err := keys.CreateFile(filepath.Join(temporary, auditKeyFile)); err != nil {
+			return err
+		}
+		if err := w.readAuditKey(temporary); err != nil {
 			return err
 		}
 	}
@@ -237,6 +245,15 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 	return os.WriteFile(filepath.Join(dir, adminFile), []byte(text), 0o600)
 }
 
+// readAuditKey reads the plan's key for audit logs, if it has one. A node that is added to a plan without a key gets none, because the
+// cluster gives no replicas to a broker whose audit settings differ.
+func (w *planWriter) readAuditKey(dir string) (err error) {
+	if w.auditKey, err = textfile.Read(filepath.Join(dir, auditKeyFile), textfile.MaxBytes, textfile.AsIs); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
 // writeNode writes the files of one machine into a directory that does not exist.
 func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -260,6 +277,11 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 			return err
 		}
 	}
+	if w.auditKey != nil {
+		if err := os.WriteFile(filepath.Join(dir, auditKeyFile), w.auditKey, 0o600); err != nil {
+			return err
+		}
+	}
 	return os.WriteFile(filepath.Join(dir, nodeFile), []byte(w.properties(n)), 0o600)
 }
 
@@ -279,7 +301,7 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string, isChosen
 			Advice: "Leave the flag out to keep that mode. --out names another directory, for a new cluster."}
 	}
 	w.secure = planned
-	if err := w.loadEnsemble(); err != nil {
+	if err := errors.Join(w.loadEnsemble(), w.readAuditKey(w.dir)); err != nil {
 		return err
 	}
 	before, err := w.readNodes()
@@ -537,6 +559,9 @@ func (w *planWriter) printSummary(e *env) error {
 		}
 		if strings.Contains(w.common, noAutoCreation) {
 			b.WriteString("\n# The files have " + noAutoCreation + ": create each topic before clients use it.\n")
+		}
+		if w.auditKey != nil {
+			fmt.Fprintf(&b, "\n# Each node keeps an audit log. `barnabas audit verify` needs %s.\n", filepath.Join(w.shown, auditKeyFile))
 		}
 		if len(w.added) > 0 {
 			fmt.Fprintf(&b, "\n# The console: %s://%s\n", strings.ToLower(w.consoleScheme()), w.added[0].addressAt(consolePort))

@@ -312,3 +312,24 @@ func TestPlanForLoopbackAddressesRunsInItsDirectory(t *testing.T) {
 		t.Errorf("a single node is not planned as a service:\n%s", out)
 	}
 }
+
+func TestSecurePlansHaveAChainedAuditLog(t *testing.T) {
+	for _, runs := range [][]string{{"a"}, {"a,b,c", "d"}} {
+		dir := filepath.Join(t.TempDir(), "cluster")
+		for _, hosts := range runs {
+			plan(t, 0, "--secure", "--hosts", hosts, "--out", dir)
+		}
+		key, _ := os.ReadFile(filepath.Join(dir, "audit.key"))
+		for host := range strings.SplitSeq(strings.Join(runs, ","), ",") {
+			c, _, err := config.Check(config.Options{File: filepath.Join(dir, host, "server.properties"), SecureListeners: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			own, _ := os.ReadFile(filepath.Join(dir, host, "audit.key"))
+			creates, _ := c.Value("auto.create.topics.enable")
+			if a := c.Broker().Audit; !a.HasDefaultFile || a.KeyFile != "/etc/barnabas/audit.key" || len(key) == 0 || !bytes.Equal(own, key) || creates != "false" {
+				t.Errorf("%s of %v: %+v, a key of %d bytes, auto.create.topics.enable=%s", host, runs, a, len(own), creates)
+			}
+		}
+	}
+}

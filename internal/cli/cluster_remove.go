@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -28,6 +29,8 @@ type removePlan struct {
 	KeepsVote bool `json:"keepsVote,omitempty"`
 	// Deletions is how many deletions of topics wait for the broker. Only a cluster on ZooKeeper has any.
 	Deletions int `json:"deletions,omitempty"`
+	// LeavesAuditLog is true if the node may have an audit log, which searches of the cluster no longer reach.
+	LeavesAuditLog bool `json:"leavesAuditLog,omitempty"`
 
 	directory [16]byte // directory id of the voter, or of an observer that is not a broker
 	address   string   // the broker's host and port
@@ -130,6 +133,7 @@ func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Dura
 		if err == nil {
 			err = a.checkRemoval(ctx, &plan)
 		}
+		plan.LeavesAuditLog = err == nil && a.MayHaveAuditLog(ctx)
 		if err == nil && execute && deletions > 0 {
 			err = ops.UnregisterBroker(ctx, controller, id)
 		}
@@ -173,6 +177,10 @@ func (p *removePlan) writeTo(w io.Writer) error {
 		fmt.Fprintf(w, "node %d stays in the metadata quorum: its controller runs\n", p.Broker)
 	case p.Votes:
 		fmt.Fprintf(w, vote, p.Broker, ops.FormatCount(p.VotersLeft, "voter"), p.VotersLeft/2+1)
+	}
+	if p.LeavesAuditLog {
+		fmt.Fprintf(w, "the audit log of node %d is only on its disk: copy its audit files (by default %s* in a data directory) before you erase that\n",
+			p.Broker, audit.DefaultName)
 	}
 	return nil
 }

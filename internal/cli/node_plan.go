@@ -31,11 +31,12 @@ type plannedNode struct {
 
 // nodePlan holds the inputs from which the configurations of all nodes are generated. It does no I/O.
 type nodePlan struct {
-	voters  []string // controller.quorum.voters
-	size    int      // how many brokers the cluster has
-	secure  bool
-	common  string // the secret properties that all nodes share
-	logDirs string
+	voters   []string // controller.quorum.voters
+	size     int      // how many brokers the cluster has
+	secure   bool
+	common   string // the secret properties that all nodes share
+	logDirs  string
+	auditKey []byte // the content of auditKeyFile; nil if the audit logs form no chain
 	// localDir is the absolute path of the plan if its nodes run there, and otherwise empty; see runsInPlace.
 	localDir string
 
@@ -223,6 +224,10 @@ ssl.keystore.location=` + filesDir + `/broker.pem
 ssl.truststore.type=PEM
 ssl.truststore.location=` + filesDir + `/ca.pem
 `)
+	}
+	if p.auditKey != nil {
+		line("\n# The audit log is in the data directory. This key makes changes of it evident.")
+		line("barnabas.audit.key.file=%s/%s", filesDir, auditKeyFile)
 	}
 	b.WriteString("\n# The same on all nodes.\n" + p.common)
 	return b.String()

@@ -27,7 +27,7 @@ The commands in the report use the cluster and the login of BARNABAS_BOOTSTRAP a
 		flags: func(f *cmdline.FlagSet) {
 			f.Int32(&limits.PasswordDays, "password-days", 0, "N", "report passwords that are older (default: 365)")
 			f.Int32(&limits.CertificateDays, "certificate-days", 0, "N", "report certificates that expire within this time (default: 30)")
-			f.Int32(&limits.UnusedDays, "unused-days", 0, "N", "report unused ACLs if all brokers have run for this long (default: 7)")
+			f.Int32(&limits.UnusedDays, "unused-days", 0, "N", "report ACLs and users that have not been used for this long (default: 7)")
 		},
 		run: func(e *env, _ []string) error {
 			if min(limits.PasswordDays, limits.CertificateDays, limits.UnusedDays) < 0 {

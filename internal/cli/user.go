@@ -18,8 +18,9 @@ import (
 )
 
 func userCommand() *command {
-	return &command{name: "user", summary: "list, create and delete SCRAM users, and hash passwords for PLAIN", sub: []*command{
-		userListCommand(), userCreateCommand(), userPasswordCommand(), userExpireOldPasswordCommand(), userDeleteCommand(), userHashCommand(),
+	return &command{name: "user", summary: "list, describe, create and delete SCRAM users, and hash passwords for PLAIN", sub: []*command{
+		userListCommand(), userDescribeCommand(), userCreateCommand(),
+		userPasswordCommand(), userExpireOldPasswordCommand(), userDeleteCommand(), userHashCommand(),
 	}}
 }
 

@@ -95,15 +95,24 @@ type DelegationTokens struct {
 
 // Audit says where the audit log is written. It is read at start.
 type Audit struct {
-	LogFile    string `key:"barnabas.audit.log.file"` // empty: none
+	LogFile    string `key:"barnabas.audit.log.file"` // empty: none, or the default file
 	Topic      string `key:"barnabas.audit.topic"`    // empty: none
 	FailClosed bool   `key:"barnabas.audit.fail.closed"`
 	KeyFile    string `key:"barnabas.audit.key.file"`      // empty: the entries form no chain
 	MaxBytes   int64  `key:"barnabas.audit.log.max.bytes"` // -1: no bound
+
+	// HasDefaultFile is true if clients log in, and barnabas.audit.log.file is not set. The node then keeps its audit log in a data
+	// directory.
+	HasDefaultFile bool
+	// IsBoundByDisk is true if the size of that disk determines the bound, in place of MaxBytes.
+	IsBoundByDisk bool
 }
 
 // Enabled reports whether the node has an audit log.
-func (a Audit) Enabled() bool { return a.LogFile != "" || a.Topic != "" }
+func (a Audit) Enabled() bool { return a.LogFile != "" || a.Topic != "" || a.HasDefaultFile }
+
+// DeletesOldest reports whether the audit log has a bound. That of the default file does not count if a topic has all entries.
+func (a Audit) DeletesOldest() bool { return a.MaxBytes > 0 || (a.IsBoundByDisk && a.Topic == "") }
 
 // Authorization has the settings of the authorizer. It is read at start.
 type Authorization struct {

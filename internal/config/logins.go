@@ -37,3 +37,11 @@ func (c *Config) OpenControllerListener() string {
 	}
 	return ""
 }
+
+// takesLogins reports whether clients can log in at a listener of b. The controller listener counts only on a node without a broker,
+// where tools have no other.
+func (c *Config) takesLogins(b *Broker) bool {
+	return slices.ContainsFunc(b.Listeners, func(l Listener) bool {
+		return l.Controller == b.Metadata.NoBroker && (l.Protocol.SASL() || c.TakesCertificates(l))
+	})
+}

@@ -50,6 +50,11 @@ func (c *Config) buildTypedSettings(before *Broker) *Broker {
 	b.Group.ConsumerAssignors = c.assignors()
 	b.Group.ConsumerMigrationPolicy = lower(b.Group.ConsumerMigrationPolicy)
 	c.completeTiering(&b.Tiering)
+	b.Audit.HasDefaultFile = !c.IsChosen("barnabas.audit.log.file") && c.takesLogins(b)
+	if b.Audit.LogFile == "off" {
+		b.Audit.LogFile = ""
+	}
+	b.Audit.IsBoundByDisk = b.Audit.HasDefaultFile && !c.IsChosen("barnabas.audit.log.max.bytes")
 	return b
 }
 

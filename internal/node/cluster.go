@@ -162,15 +162,19 @@ func (c *quorumLinks) onStoreOpened(store *raftstore.Store) {
 }
 
 // auditControllerListener starts writing the listener's logins and denials to the broker's audit log. A node that is
-// only a controller has no broker, and writes them to barnabas.audit.log.file. Tools are served once the log is open.
-func (n *Node) auditControllerListener(c config.Audit, authorizer acl.Authorizer) {
-	switch {
+// only a controller has no broker, and writes them to its own file. Tools are served once the log is open.
+func (n *Node) auditControllerListener(b *config.Broker, authorizer acl.Authorizer) {
+	switch c := b.Audit; {
 	case n.cluster == nil:
 	case n.broker != nil:
 		n.stopAudit = n.cluster.network.Audit(n.broker.Audit)
-		if c.Enabled() {
+		if writesAuditLog(b) {
 			n.stopTools = n.serveTools(authorizer, n.broker.Audit)
 		}
+	case n.defaultAudit != nil:
+		n.earlyAudit.RecordStart(audit.EarlierRuns{AreNone: n.isNew})
+		n.recordStartChanges(n.earlyAudit)
+		n.stopAudit = n.cluster.network.Audit(n.earlyAudit)
 	case c.LogFile != "":
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
@@ -192,6 +196,7 @@ func (n *Node) auditToFile(ctx context.Context, c config.Audit, authorizer acl.A
 		}
 		if file != nil {
 			to := audit.New(audit.Options{DeletesOldest: c.MaxBytes > 0, Sinks: []audit.Sink{file}, FailClosed: c.FailClosed, Node: n.NodeID(), Logger: n.logger})
+			to.RecordStart(audit.EarlierRuns{AreNone: n.isNew})
 			n.recordStartChanges(to)
 			stop := n.cluster.network.Audit(to)
 			stopTools := n.serveTools(authorizer, to)

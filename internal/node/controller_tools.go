@@ -8,7 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// writesAuditLog reports whether a node has an audit log. A node that is only a controller cannot write to the audit topic.
+// writesAuditLog reports whether a node writes to a file or a topic that the operator has configured. A node that is only a
+// controller cannot write to the audit topic.
 func writesAuditLog(b *config.Broker) bool {
 	return b.Audit.LogFile != "" || (b.Audit.Topic != "" && !b.Metadata.NoBroker)
 }
@@ -18,7 +19,7 @@ func writesAuditLog(b *config.Broker) bool {
 func (n *Node) newControllerTools(listener string, bySecret bool) *broker.ControllerTools {
 	b := n.opts.Config.Broker()
 	return broker.NewControllerTools(broker.ControllerToolsOptions{NodeID: n.NodeID(), Listener: listener, Config: n.opts.Config,
-		BySecret: bySecret, ReadOnly: b.Audit.Enabled() && !writesAuditLog(b), Logger: n.namedLogger("broker"), Loggers: n.opts.Loggers})
+		BySecret: bySecret, ReadOnly: b.Audit.Topic != "" && !writesAuditLog(b), Logger: n.namedLogger("broker"), Loggers: n.opts.Loggers})
 }
 
 // serveTools begins to serve tools on the controller listener, if the node has one. It is called once: when the store is

@@ -113,8 +113,11 @@ type Node struct {
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
 	former  *formerZooKeeper   // nil unless the broker is prepared to leave ZooKeeper
 
-	operatorKeys *keys.Source      // nil if the node has none
-	startChanges []audit.OwnChange // what the start has changed before the audit log was open
+	operatorKeys *keys.Source       // nil if the node has none
+	startChanges []audit.OwnChange  // what the start has changed before the audit log was open
+	isNew        bool               // no node has run on the data directories before
+	defaultAudit *audit.DefaultFile // nil if the node has none
+	earlyAudit   *audit.Log         // see newEarlyAudit; nil if the operator has configured a sink
 	nextStart    *health.NextStart
 	stopWaitOver chan struct{} // closed by Run; see broker.Options
 	// abortStart ends the waits of a start that cannot succeed any more.
@@ -293,6 +296,7 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	if n.stopAudit != nil {
 		n.stopAudit()
 	}
+	n.earlyAudit.Finish()
 	if n.stopChecks != nil {
 		n.stopChecks()
 	}
@@ -310,6 +314,9 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 		}
 		n.http.Close()
 		errs = append(errs, n.broker.Close(ctx))
+	}
+	if n.defaultAudit != nil {
+		_ = n.defaultAudit.Close() // the log has reported each line that was lost
 	}
 	if n.stopProtection != nil { // after the hand-over, because it may wait for a disk
 		n.stopProtection()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker"
-	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
@@ -85,15 +84,18 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	if err != nil {
 		return nil, err
 	}
+	n.isNew = decided.lastRun == nil && n.logs.Count() == 0
+	n.openDefaultAudit(b)
 	if !writesAuditLog(b) {
-		n.stopTools = n.serveTools(decided.authorizer, audit.New(audit.Options{Node: n.NodeID(), Logger: n.logger}))
+		n.earlyAudit = n.newEarlyAudit(b.Audit)
+		n.stopTools = n.serveTools(decided.authorizer, n.earlyAudit)
 	}
 	if b.Metadata.NoBroker {
 		n.stopProtection = n.keepProtection(decided)
 	} else if err := n.startBroker(ctx, secretsDir, decided); err != nil {
 		return nil, err
 	}
-	n.auditControllerListener(b.Audit, decided.authorizer)
+	n.auditControllerListener(b, decided.authorizer)
 	n.stopChecks = n.watchNextStart()
 	n.reportOnAdminPort()
 	n.enter(PhaseRunning)
@@ -289,6 +291,9 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		OnServing:          beforeServing,
 		TopicOverrides:     n.topicOverrides,
 		ScramPepper:        scramPepper,
+		DefaultAudit:       n.defaultAudit,
+		IsNew:              n.isNew,
+		NoSync:             n.opts.NoSync,
 		ReservedFiles:      n.http.MaxFiles(),
 		RemoveKnownSchemas: n.http.RemoveKnownSchemas,
 		FormerOffsets:      n.formerOffsets(),

@@ -30,13 +30,13 @@ func runAuditorsGuide(t *testing.T, w walk.Walk) {
 
 func TestAuditGuideRunsAsWritten(t *testing.T) {
 	t.Parallel()
-	settings := walk.Parse([]byte(strings.Replace(readGuide(t, "audit.md"), "```properties", "```sh settings", 1)), "settings").Script
 	w := parse(t, "audit.md", "")
-	// A stop writes all entries, and the head.
-	w.Script = strings.NewReplacer(
-		"barnabas config set", "cat >> server.properties <<END\n"+settings+"END\nrestart\nbarnabas topic create payments\nbarnabas config set",
-		"barnabas audit search", "barnabas produce payments one\nrestart\nbarnabas audit search").Replace(w.Script)
-	w.Want = []string{"access allowed User:ANONYMOUS 127.0.0.1 PLAINTEXT Produce Write Topic:payments", "of node 1 are intact", "the head is at entry"}
+	// Clients do not log in here, so the file is named. A stop writes all entries, and the head.
+	w.Script = "echo barnabas.audit.log.file=barnabas-audit.jsonl >> server.properties\nrestart\nbarnabas topic create payments\n" + strings.NewReplacer(
+		"barnabas audit search --topic payments --since -7d --summary",
+		"barnabas produce payments one\nbarnabas audit search --topic payments --since -7d --summary 2>&1 || [ $? = 4 ]",
+		"barnabas audit verify", "echo barnabas.audit.key.file=audit.key >> server.properties\nrestart\nrestart\nbarnabas audit verify").Replace(w.Script)
+	w.Want = []string{"User:ANONYMOUS  Write", "it was not audited", "create ACL: ALLOW User:auditor READ", "of node 1 are intact", "the head is at entry"}
 	runAuditorsGuide(t, w)
 }
 

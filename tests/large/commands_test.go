@@ -179,6 +179,7 @@ func (c *fixture) securityCommands() []commandLine {
 		command("acl lint", all(c.groups)).hasFindings(),
 		command("acl lint --admin", times("has not decided any request", c.acls())).with(c.admin).hasFindings(),
 		command("user list", each(users, 1)),
+		command("user describe", has("last login")).with(c.principals.name(0)),
 		command("quota list", each(users, 1)),
 		command("token list", each(users, 1)),
 		command("remote status", has("state: owned")),
@@ -194,6 +195,7 @@ func (c *fixture) securityCommands() []commandLine {
 		command("security report -o html", all(c.principals, c.topics)).hasFindings(),
 		command("audit verify audit-1.log --key-file audit.key --node 1", has("are intact")),
 		command("audit search "+auditLogs+" --api CreateAcls --outcome succeeded", everyACL),
+		command("audit search --api CreateAcls --outcome succeeded", everyACL),
 	}
 }
 

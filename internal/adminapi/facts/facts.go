@@ -11,9 +11,12 @@ import (
 type Broker struct {
 	Summary
 	Weaknesses []config.Weakness
-	// These two lists grow with the cluster, so a tool fills them in from methods of their own.
-	UnusedACLs []*acl.Binding `json:"-"` // have decided no request since Started
-	Passwords  []Password     `json:"-"`
+	// These lists grow with the cluster, so a tool fills them in from methods of their own.
+	UnusedACLs []UnusedACL `json:"-"`
+	Passwords  []Password  `json:"-"`
+	UserUses   []UserUse   `json:"-"`
+	// UseKnownSince is when the broker began to record the use of ACLs and users. It is zero if the broker forgets that at a restart.
+	UseKnownSince time.Time `json:",omitzero"`
 	// KeepsPasswordTimes is false if ZooKeeper or controllers of Apache Kafka keep the metadata.
 	KeepsPasswordTimes bool
 	CannotEncrypt      bool // the metadata store keeps no keys, so a broker with a key would not start
@@ -112,4 +115,33 @@ type Password struct {
 	Set       time.Time `json:"set,omitzero"` // zero if the time is unknown
 	// OldExpires is when the user's old password expires. It is zero if no old password is valid.
 	OldExpires time.Time `json:"oldExpires,omitzero"`
+}
+
+// UnusedACL is an ACL that has decided no request on a broker since the broker's start.
+type UnusedACL struct {
+	acl.Binding
+	// Since is the end of the last run that has used the ACL, or when the broker first saw the ACL. It is zero if the broker forgets
+	// that at a restart.
+	Since time.Time `json:",omitzero"`
+}
+
+// UserUse is what a broker knows about the logins of a user that has or had a password.
+type UserUse struct {
+	User        string    `json:"user"`
+	KnownSince  time.Time `json:"knownSince"`
+	LastLogin   time.Time `json:"lastLogin,omitzero"`
+	LastSeen    time.Time `json:"lastSeen,omitzero"` // with a login or an open connection
+	Deleted     time.Time `json:"deleted,omitzero"`  // when it lost its last password
+	Connections int       `json:"connections"`
+}
+
+// Add adds what another broker knows about the user. A time without logins is known only if all brokers know it.
+func (u *UserUse) Add(other UserUse) {
+	u.User, u.Connections = other.User, u.Connections+other.Connections
+	for _, pair := range [][2]*time.Time{{&u.KnownSince, &other.KnownSince}, {&u.LastLogin, &other.LastLogin},
+		{&u.LastSeen, &other.LastSeen}, {&u.Deleted, &other.Deleted}} {
+		if pair[1].After(*pair[0]) {
+			*pair[0] = *pair[1]
+		}
+	}
 }

@@ -157,6 +157,11 @@ func askBroker(ctx context.Context, broker kmsg.Requestor) (*facts.Broker, error
 	if resp.UnusedACLs, err = adminapi.UnusedACLs.All(ctx, broker, adminapi.None{}); err != nil {
 		return nil, err
 	}
+	if !resp.UseKnownSince.IsZero() { // an earlier version lacks the method
+		if resp.UserUses, err = adminapi.UserUses.All(ctx, broker, adminapi.None{}); err != nil {
+			return nil, err
+		}
+	}
 	resp.Passwords, err = adminapi.Passwords.All(ctx, broker, adminapi.None{})
 	return resp, err
 }

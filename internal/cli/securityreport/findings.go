@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
@@ -104,32 +103,7 @@ func (r *Report) checkACLs(c *cluster) {
 			r.add(c.aclFinding("broad-acl", f.Binding, f.Text, "First create narrower ACLs for the clients that depend on it."))
 		}
 	}
-	var since time.Time
-	unusedOn := map[acl.Binding]int{}
-	for _, b := range c.brokers {
-		if b.Started.After(since) {
-			since = b.Started
-		}
-		for _, binding := range b.UnusedACLs {
-			if binding != nil {
-				unusedOn[*binding]++
-			}
-		}
-	}
-	switch {
-	case !c.allResponded || len(c.brokers) == 0:
-		r.addMissing("Unused ACLs: a broker that has not responded may use them.")
-		return
-	case r.Limits.UnusedDays > 0 && since.After(r.after(-r.Limits.UnusedDays)):
-		r.addMissing("Unused ACLs: a broker started at %s, less than %s ago (--unused-days).", formatTime(since), ops.FormatCount(int(r.Limits.UnusedDays), "day"))
-		return
-	}
-	broadOnly := acl.NewSnapshot(slices.Values(broad))
-	for _, b := range c.acls.Matching(&acl.Everything) {
-		if unusedOn[*b] == len(c.brokers) && !c.isNeededWhileUnused(b, broadOnly) {
-			r.add(c.aclFinding("unused-acl", b, "has decided no request since "+formatTime(since), "Keep it if it is new, or for a client that runs rarely."))
-		}
-	}
+	r.checkUnusedACLs(c, acl.NewSnapshot(slices.Values(broad)))
 }
 
 // isNeededWhileUnused reports whether an ACL may matter although it has decided no request. Denials are precautions. Controller

@@ -14,7 +14,7 @@ import (
 type Limits struct {
 	PasswordDays    int32 `json:"passwordDays"`    // a password is older than this
 	CertificateDays int32 `json:"certificateDays"` // a certificate expires within this time
-	UnusedDays      int32 `json:"unusedDays"`      // all brokers have run for this long, and have not used an ACL
+	UnusedDays      int32 `json:"unusedDays"`      // no broker has seen an ACL or a user in use for this long
 }
 
 // Report is the state of a cluster's security.
@@ -74,6 +74,7 @@ func (c *cluster) report(now time.Time, limits Limits) *Report {
 	r.checkACLs(c)
 	r.checkPasswords(c)
 	r.checkOldPasswords()
+	r.checkUsers(c)
 	r.checkEncryption(c)
 	r.checkSafeguards(c)
 	r.checkTokens(c)

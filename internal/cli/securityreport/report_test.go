@@ -91,6 +91,15 @@ func TestCommandsAreGivenOnlyWhereTheyAreSafe(t *testing.T) {
 		{"used on one broker", func(c *cluster) { c.brokers[1].UnusedACLs = nil }, ""},
 		{"a broker is down", func(c *cluster) { c.allResponded = false }, ""},
 		{"a broker has just started", func(c *cluster) { c.brokers[1].Started = now }, ""},
+		{"a broker has restarted, and remembers", func(c *cluster) {
+			c.brokers[1].Started, c.brokers[1].UseKnownSince, c.brokers[1].UnusedACLs[0].Since = now, now.AddDate(0, 0, -9), now.AddDate(0, 0, -8)
+		}, unused.DeleteCommand().Text()},
+		{"used before a restart", func(c *cluster) { c.brokers[1].UnusedACLs[0].Since = now.AddDate(0, 0, -1) }, ""},
+		{"another ACL implies it", func(c *cluster) {
+			all := unused
+			all.Operation = acl.All
+			c.acls = c.acls.Apply([]acl.Binding{all}, nil)
+		}, ""},
 		{"the topic would be open", func(c *cluster) { c.brokers[1].Authorizer.AllowEveryone = true }, ""},
 		{"the topic is protected", func(c *cluster) { c.brokers[1].Authorizer.ProtectedTopics = []string{"t"} }, ""},
 		{"a broad ACL hides the use", func(c *cluster) { c.acls = c.acls.Apply([]acl.Binding{broad}, nil) }, broad.DeleteCommand().Text()},
@@ -107,7 +116,7 @@ func TestCommandsAreGivenOnlyWhereTheyAreSafe(t *testing.T) {
 	} {
 		c := &cluster{allResponded: true, acls: acl.NewSnapshot(slices.Values([]acl.Binding{unused}))}
 		for id := range int32(2) {
-			c.brokers = append(c.brokers, &facts.Broker{UnusedACLs: []*acl.Binding{&unused}, KeepsPasswordTimes: true,
+			c.brokers = append(c.brokers, &facts.Broker{UnusedACLs: []facts.UnusedACL{{Binding: unused}}, KeepsPasswordTimes: true,
 				Summary: facts.Summary{ID: id, Started: now.AddDate(0, 0, -8), Authorizer: &facts.Authorizer{}, EncryptionKey: true}})
 		}
 		tt.change(c)

@@ -47,7 +47,7 @@ func (r *Report) checkSafeguards(c *cluster) {
 	r.addForBrokers(c, func(b *facts.Broker) (found []Finding) {
 		if !b.AuditLog {
 			found = append(found, Finding{Kind: "audit", Text: "there is no audit log",
-				Advice: "Set barnabas.audit.log.file in the broker's configuration, and restart it."})
+				Advice: "Set barnabas.audit.log.file to a path in the broker's configuration, and restart it."})
 		}
 		if b.HasObjectStore && !b.EncryptionKey {
 			found = append(found, Finding{Kind: "object-store", Advice: "Give the cluster a key with barnabas.encryption.key.file.",

@@ -2,7 +2,9 @@ package ops
 
 import (
 	"context"
+	"errors"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -12,4 +14,13 @@ func (a *Admin) AuditHead(ctx context.Context, node int32) (string, error) {
 	key := metadata.AuditHeadKey(node)
 	values, err := ReadSettings(ctx, a.AsClient(), kmsg.ConfigResourceTypeBroker, "", key)
 	return values[key], err
+}
+
+// MayHaveAuditLog reports whether the brokers keep an audit log. It returns true if a broker of Barnabas does not say.
+func (a *Admin) MayHaveAuditLog(ctx context.Context) bool {
+	b, err := adminapi.SecurityFacts.Call(ctx, a.AsClient(), adminapi.None{})
+	if err != nil {
+		return !errors.Is(err, adminapi.ErrNotSupported)
+	}
+	return b != nil && b.AuditLog
 }

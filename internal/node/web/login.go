@@ -3,6 +3,7 @@ package web
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
@@ -167,7 +169,7 @@ func (s *Server) authenticateByHeader(w http.ResponseWriter, r *http.Request, c 
 		name := s.digest("user " + user) // hashed, because a name can be empty or as long as a header
 		wait, succeeded := s.guesses.countDistinctAttempt(limit.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
 		if wait > 0 {
-			s.recordFailedLogin(c, "Basic", errTooManyGuesses)
+			s.recordFailedLogin(c, "Basic", &auth.Failure{Reason: errTooManyGuesses, Tried: user})
 			Reject(w, http.StatusTooManyRequests, reportLoginRateLimit(w, wait))
 			return auth.Principal{}, false
 		}
@@ -211,6 +213,7 @@ func reportLoginRateLimit(w http.ResponseWriter, wait time.Duration) string {
 func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, password string) (security.Login, *httpError) {
 	who, temporary, err := s.opts.Passwords.Check(r.Context(), peerOf(s, c, r), user, password)
 	if err != nil {
+		err = &auth.Failure{Reason: err, Tried: user}
 		if temporary {
 			s.recordFailedLogin(c, mechanism, err)
 			return who, &httpError{status: http.StatusServiceUnavailable, message: "the password cannot be checked now", retry: true}
@@ -256,6 +259,9 @@ func (s *Server) auditLogin(c *connection, mechanism string, who security.Login)
 		return nil
 	}
 	s.opts.Context.Sockets.Metrics.Authentications.Add(1)
+	if onLogin := s.opts.Context.OnLogin; onLogin != nil {
+		onLogin(who.Principal)
+	}
 	if log := s.opts.Context.Audit; log.Enabled() {
 		e := s.loginAuditEvent(c, mechanism, audit.Succeeded)
 		e.Principal = who.Principal.String()
@@ -274,11 +280,18 @@ func (s *Server) recordFailedLogin(c *connection, mechanism string, reason error
 	x.Sockets.Metrics.FailedAuthentications.Add(1)
 	if x.Audit.Enabled() {
 		e := s.loginAuditEvent(c, mechanism, audit.Failed)
-		e.Reason = reason.Error()
+		e.Reason, e.Tried = reason.Error(), auth.TriedUser(reason)
 		x.Audit.RecordAsync(e)
 	}
 	x.LimitedLogger(limit.NetworkOf(c.address).String(), s.Name()).Info("failed authentication",
 		"listener", s.Name(), "peer", acl.HostText(c.address), "mechanism", mechanism, "reason", reason)
+}
+
+// auditRevocation records that the server has closed a connection, because its certificate is no longer valid.
+func (s *Server) auditRevocation(peer netip.Addr, state tls.ConnectionState, reason error) {
+	e := s.loginAuditEvent(&connection{address: peer, certificate: tlsconf.PeerCertificateID(state)}, "TLS", audit.Closed)
+	e.Reason = "its credential is no longer valid: " + reason.Error()
+	s.opts.Context.Audit.RecordAsync(e)
 }
 
 func (s *Server) loginAuditEvent(c *connection, mechanism string, outcome audit.Outcome) audit.Event {

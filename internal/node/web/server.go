@@ -157,6 +157,7 @@ func (s *Server) closeWhenInvalid(socket net.Conn, state tls.ConnectionState) {
 		s.opts.Context.Logger.Info("closing a connection: its credential is no longer valid",
 			"listener", s.Name(), "peer", socket.RemoteAddr().String(), "reason", reason)
 		socket.Close()
+		s.auditRevocation(addressOf(socket.RemoteAddr()), state, reason)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
@@ -272,7 +273,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		return
 	}
 	if wait := s.guesses.countAttempt(limit.NetworkOf(c.address), user, time.Now()); wait > 0 {
-		s.recordFailedLogin(c, "form", errTooManyGuesses)
+		s.recordFailedLogin(c, "form", &auth.Failure{Reason: errTooManyGuesses, Tried: user})
 		site.Public(w, r, http.StatusTooManyRequests, reportLoginRateLimit(w, wait))
 		return
 	}

@@ -66,7 +66,7 @@ func fillNames(v reflect.Value, name string) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			field := v.Type().Field(i).Name
-			if field != "Version" && field != "UnknownTags" && field != "MemberID" && field != "InstanceID" {
+			if v.Field(i).CanSet() && field != "Version" && field != "UnknownTags" && field != "MemberID" && field != "InstanceID" {
 				fillNames(v.Field(i), name)
 			}
 		}

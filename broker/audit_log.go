@@ -1,0 +1,138 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// openAudit opens the audit log with the sinks that the configuration names.
+func (b *Broker) openAudit(ctx context.Context, c config.Audit) error {
+	opts := audit.Options{DeletesOldest: c.DeletesOldest(), FailClosed: c.FailClosed, Node: b.NodeID, Logger: b.Logger}
+	if b.opts.DefaultAudit != nil {
+		opts.Default = b.opts.DefaultAudit
+	}
+	if c.LogFile != "" {
+		f, err := audit.Open(ctx, c, b.NodeID, b.Metadata, b.Logger)
+		if err != nil {
+			return fmt.Errorf("barnabas.audit.log.file: %w", err)
+		}
+		opts.Sinks = append(opts.Sinks, f)
+	}
+	if c.Topic != "" {
+		if err := b.ensureAuditTopic(ctx, c.Topic); err != nil {
+			for _, s := range opts.Sinks {
+				_ = s.Close()
+			}
+			return fmt.Errorf("barnabas.audit.topic: %w", err)
+		}
+		b.auditTopic = newAuditTopic(b.Context, c.Topic, b.peers, b.admin.EnsureTopic)
+		opts.Sinks = append(opts.Sinks, b.auditTopic)
+	}
+	b.Audit = audit.New(opts)
+	unauditedSince, isKnown := b.usage.BeginRun(b.auditPath() != "")
+	if b.auditPath() != "" {
+		b.Audit.RecordStart(audit.EarlierRuns{AreNone: b.opts.IsNew && !isKnown, AreUnknown: !isKnown, UnauditedSince: unauditedSince})
+		b.stopCoverage = b.watchCoverage()
+	}
+	return nil
+}
+
+// auditPath returns the path of the audit file, or "" if the broker has none.
+func (b *Broker) auditPath() string {
+	if b.opts.DefaultAudit != nil {
+		return b.opts.DefaultAudit.Path
+	}
+	return b.opts.Config.Broker().Audit.LogFile
+}
+
+// watchCoverage records which topics are audited, and which brokers leave, until stop is called. A sink may wait for a disk or for the
+// metadata, so the entries are not written in the store's goroutine.
+func (b *Broker) watchCoverage() (stop func()) {
+	var writing sync.WaitGroup
+	isFirst := true // the first delta has the whole image, and not a change
+	unsubscribe := b.Metadata.Subscribe(func(d *metadata.Delta, _ *metadata.Image) {
+		if isFirst {
+			isFirst = false
+			return
+		}
+		if changes := audit.CoverageChanges(d); len(changes) > 0 {
+			e := audit.Event{Time: time.Now(), Kind: audit.Coverage, Outcome: audit.Observed, Changes: changes}
+			writing.Go(func() { b.Audit.RecordAsync(e) })
+		}
+	})
+	return sync.OnceFunc(func() {
+		unsubscribe()
+		writing.Wait()
+	})
+}
+
+// warnOfUnauditedTopics logs each topic that asks for entries while this broker has no audit log.
+func (b *Broker) warnOfUnauditedTopics(d *metadata.Delta) {
+	if b.opts.Config.Broker().Audit.Enabled() {
+		return
+	}
+	for _, r := range d.Configs {
+		if r.Type == metadata.TopicResource && b.Config().TopicAuditsAccess(d.After.Config(r.Type, r.Name)) {
+			b.Logger.Error("a topic has barnabas.audit.access, but this broker has no audit log; set barnabas.audit.log.file", "topic", r.Name)
+		}
+	}
+}
+
+// Authenticated implements [network.Handler]. It records a login in the audit log. If a successful login cannot be recorded and
+// barnabas.audit.fail.closed is set, it returns an error, which closes the connection. A failed login is recorded in the background.
+func (h connectionHandler) Authenticated(c *network.Conn, a *network.Authentication) error {
+	if a.Err == nil && h.OnLogin != nil {
+		h.OnLogin(a.Principal)
+	}
+	if !h.Audit.Enabled() {
+		return nil
+	}
+	e := loginEvent(c, audit.Succeeded, a.TokenID, a.Certificate)
+	e.Mechanism, e.OldPassword = a.Mechanism, a.ByOldPassword
+	e.SetGroups(a.Principal)
+	if token := h.Image().DelegationToken(a.TokenID); token != nil {
+		e.Requester = token.Requester
+	}
+	if a.Principal.Name != "" || a.Principal.Type != "" {
+		e.Principal = a.Principal.String()
+	}
+	if a.Previous.Name != "" || a.Previous.Type != "" {
+		e.Previous = a.Previous.String()
+	}
+	if a.Err != nil {
+		e.Outcome, e.Reason, e.Tried = audit.Failed, a.Err.Error(), auth.TriedUser(a.Err)
+		h.Audit.RecordAsync(e)
+		return nil
+	}
+	own := c.Handler().(*client)
+	own.login.End() // of the login that this one replaces
+	var err error
+	own.login, err = h.Audit.BeginSpan(e)
+	return err
+}
+
+func loginEvent(c *network.Conn, outcome audit.Outcome, token string, certificate auth.CertificateID) audit.Event {
+	return audit.Event{Kind: audit.Authentication, Outcome: outcome, Peer: acl.HostText(c.Peer().Addr()), Listener: c.Listener().Name(),
+		Connection: c.ID(), Token: token, Serial: certificate.Serial, Issuer: certificate.Issuer}
+}
+
+// auditClose ends the spans of a connection, and records it if the broker has cut the client off.
+func (c *client) auditClose() {
+	c.EndAccesses()
+	c.login.End()
+	if reason := c.conn.Revocation(); reason != "" && c.h.Audit.Enabled() {
+		s := c.conn.Session()
+		e := loginEvent(c.conn, audit.Closed, s.TokenID, s.Certificate)
+		e.Principal, e.ClientID, e.Reason = s.Principal.String(), c.conn.ClientID(), reason
+		c.h.Audit.RecordAsync(e)
+	}
+}

@@ -1,0 +1,198 @@
+package auditsearch
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+)
+
+// Gap is a part of the period for which the answer may be incomplete.
+type Gap struct {
+	Subject  string    // a node, a file or a topic
+	From, To time.Time // zero for no bound
+	Reason   string
+}
+
+// String describes the gap in one line.
+func (g Gap) String() string {
+	text := g.Subject
+	for i, t := range []time.Time{g.From, g.To} {
+		if !t.IsZero() {
+			text += []string{" from ", " until "}[i] + t.UTC().Format("2006-01-02T15:04:05.000Z")
+		}
+	}
+	return text + ": " + g.Reason
+}
+
+// evidence is what one log says about its own completeness, about other nodes, and about the topic of the search.
+type evidence struct {
+	oldest      *adminapi.AuditOldest
+	missing     []Gap
+	upgraded    time.Time             // the last start after a run that has recorded no spans
+	lacksSpans  bool                  // an access before the period has no span, and no start has followed it
+	left        map[int32][]time.Time // when brokers have stopped or were removed, from the start of the period on
+	transitions []transition
+	hasAccess   bool // the topic was audited at some time
+}
+
+// transition is a change of the topic's state.
+type transition struct {
+	time          time.Time
+	before, after string
+}
+
+func isStart(e *Entry) bool {
+	return e.Kind == audit.Coverage && (e.Outcome == audit.Founded || e.Outcome == audit.Started || e.Outcome == audit.Upgraded)
+}
+
+func (v *evidence) note(f *Filter, e *Entry) {
+	switch {
+	case e.Kind == audit.Access:
+		v.hasAccess = v.hasAccess || e.Resource == "Topic:"+f.Topic
+		v.lacksSpans = v.lacksSpans || (e.Until.IsZero() && e.Operation != followerOperation && e.Time.Before(f.Since))
+	case e.Kind != audit.Coverage:
+	case isStart(e):
+		v.lacksSpans = false
+		if e.Outcome == audit.Upgraded {
+			v.upgraded = e.Time
+		}
+	case e.Outcome == audit.Missing:
+		v.missing = append(v.missing, Gap{From: e.Since, To: e.Time, Reason: e.Reason})
+	default:
+		for _, c := range e.Changes {
+			v.noteChange(f, e.Time, c)
+		}
+	}
+}
+
+func (v *evidence) noteChange(f *Filter, at time.Time, c audit.Change) {
+	if c.Resource == "Topic:"+f.Topic {
+		before, after, _ := strings.Cut(c.What, audit.StateSeparator)
+		v.transitions = append(v.transitions, transition{at, before, after})
+	}
+	if id, err := strconv.ParseInt(strings.TrimPrefix(c.Resource, "Broker:"), 10, 32); err == nil && !at.Before(f.Since) {
+		if v.left == nil {
+			v.left = map[int32][]time.Time{}
+		}
+		v.left[int32(id)] = append(v.left[int32(id)], at)
+	}
+}
+
+func nodeName(id int32) string { return fmt.Sprint("node ", id) }
+
+// gaps returns the gaps of a search whose readers have finished, cut to its period.
+func (s *Search) gaps(readers []*reader) (gaps []Gap) {
+	left := map[int32][]time.Time{}
+	for _, r := range readers {
+		for id, times := range r.left {
+			if !r.isFile() { // whoever names files does not expect the other nodes
+				left[id] = append(left[id], times...)
+			}
+		}
+	}
+	for _, r := range readers {
+		for _, g := range s.gapsOfLog(r, left[r.Node]) {
+			g.Subject = r.Name
+			gaps = append(gaps, g)
+		}
+		delete(left, r.Node)
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.Unreached)) {
+		gaps = append(gaps, Gap{Subject: nodeName(id), Reason: s.Unreached[id]})
+		delete(left, id)
+	}
+	for _, id := range slices.Sorted(maps.Keys(left)) {
+		gaps = append(gaps, Gap{Subject: nodeName(id), To: slices.MaxFunc(left[id], time.Time.Compare), Reason: "it has left the cluster; search its files"})
+	}
+	for _, id := range s.Controllers {
+		if s.Kind != audit.Access {
+			gaps = append(gaps, Gap{Subject: nodeName(id), Reason: "it is only a controller; search its file for what tools have done there"})
+		}
+	}
+	if s.Topic != "" && s.mayMatchAccesses() {
+		gaps = append(gaps, s.gapsOfTopic(readers)...)
+	}
+	return s.cutToPeriod(gaps)
+}
+
+// gapsOfLog returns the gaps of one log. left has the times at which other nodes saw its node leave.
+func (s *Search) gapsOfLog(r *reader, left []time.Time) []Gap {
+	if r.err != nil {
+		return []Gap{{Reason: r.err.Error()}}
+	}
+	gaps := r.missing
+	switch {
+	case r.isFile() && s.Since.IsZero(): // the question is what the file has
+		return gaps
+	case r.oldest == nil:
+		return append(gaps, Gap{Reason: "its log is empty"})
+	case r.oldest.IsFounding:
+		if left = slices.DeleteFunc(slices.Clone(left), r.oldest.Time.Before); len(left) > 0 {
+			gaps = append(gaps, Gap{To: slices.MaxFunc(left, time.Time.Compare), Reason: "it had other data directories"})
+		}
+	case r.oldest.IsStart || !s.mayMatchSpans():
+		gaps = append(gaps, Gap{To: r.oldest.Time, Reason: "its log begins then"})
+	default: // the deleted files may have the first entries of spans that reach beyond them
+		gaps = append(gaps, Gap{To: r.oldest.Time.Add(audit.MaxSpan), Reason: "its log begins an hour before that time, and may lack older connections"})
+	}
+	const noSpans = "an earlier version has recorded only the first use of each connection"
+	if r.lacksSpans && s.mayMatchSpans() {
+		gaps = append(gaps, Gap{Reason: noSpans})
+	} else if r.upgraded.After(r.oldest.Time) && s.mayMatchSpans() {
+		gaps = append(gaps, Gap{To: r.upgraded, Reason: noSpans})
+	}
+	return gaps
+}
+
+// gapsOfTopic returns the times at which the topic existed, and was not audited. Each broker records each transition, at a slightly
+// different time. So the time between two entries is a gap if either of them says so.
+func (s *Search) gapsOfTopic(readers []*reader) (gaps []Gap) {
+	var all []transition
+	hasAccess := false
+	for _, r := range readers {
+		all, hasAccess = append(all, r.transitions...), hasAccess || r.hasAccess
+	}
+	subject := "topic " + s.Topic
+	switch {
+	case len(all) > 0 || hasAccess:
+	case s.TopicState == "":
+		return []Gap{{Subject: subject, Reason: "nothing shows that it was audited"}}
+	case s.TopicState == audit.TopicAbsent:
+		return []Gap{{Subject: subject, Reason: "there is no such topic"}}
+	}
+	slices.SortStableFunc(all, func(a, b transition) int { return a.time.Compare(b.time) })
+	var previous transition
+	for _, next := range append(all, transition{before: s.TopicState}) {
+		switch last := len(gaps) - 1; {
+		case previous.after != audit.TopicUnaudited && next.before != audit.TopicUnaudited:
+		case last >= 0 && gaps[last].To.Equal(previous.time):
+			gaps[last].To = next.time
+		default:
+			gaps = append(gaps, Gap{Subject: subject, From: previous.time, To: next.time, Reason: "it was not audited"})
+		}
+		previous = next
+	}
+	return gaps
+}
+
+func (s *Search) cutToPeriod(gaps []Gap) (cut []Gap) {
+	for _, g := range gaps {
+		if g.From.Before(s.Since) {
+			g.From = s.Since
+		}
+		if !s.Until.IsZero() && cmp.Or(g.To, s.Until).Compare(s.Until) >= 0 {
+			g.To = s.Until
+		}
+		if g.To.IsZero() || g.From.Before(g.To) {
+			cut = append(cut, g)
+		}
+	}
+	return cut
+}

@@ -1,0 +1,33 @@
+package node
+
+import (
+	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/internal/config"
+)
+
+// openDefaultAudit opens the default file of the audit log, if the node has one. The file is on the real disk, so a simulated node
+// has none.
+func (n *Node) openDefaultAudit(b *config.Broker) {
+	if !b.Audit.HasDefaultFile || n.opts.Env.IsSimulated() {
+		return
+	}
+	var online []string
+	for _, dir := range n.logs.Dirs() {
+		if dir.Err == nil {
+			online = append(online, dir.Path)
+		}
+	}
+	if len(online) > 0 {
+		n.defaultAudit = audit.OpenDefault(online, b.Audit, n.NodeID(), n.store, n.logger)
+	}
+}
+
+// newEarlyAudit returns the log for the controller listener of a node whose operator has configured no sink. It is ready at once, so
+// tools can repair a cluster in which the broker cannot finish its start.
+func (n *Node) newEarlyAudit(c config.Audit) *audit.Log {
+	opts := audit.Options{DeletesOldest: c.DeletesOldest(), FailClosed: c.FailClosed, Node: n.NodeID(), Logger: n.logger}
+	if n.defaultAudit != nil {
+		opts.Default = n.defaultAudit
+	}
+	return audit.New(opts)
+}
