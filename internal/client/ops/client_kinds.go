@@ -52,7 +52,7 @@ func ChooseMechanism(ctx context.Context, client Client, credentials []ScramCred
 	mechanisms := mapSlice(credentials, func(c ScramCredential) string { return c.Mechanism })
 	slices.Sort(mechanisms)
 	var settings map[string]string
-	if m, err := listBrokers(ctx, client); err == nil && len(m.Brokers) > 0 {
+	if m, err := ListBrokers(ctx, client); err == nil && len(m.Brokers) > 0 {
 		settings, _ = ReadSettings(ctx, client, kmsg.ConfigResourceTypeBroker, fmt.Sprint(m.Brokers[0].NodeID))
 	}
 	for _, mechanism := range slices.Backward(mechanisms) {
