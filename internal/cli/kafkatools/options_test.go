@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // mustRun runs a command of ours against the broker, and returns its standard output.
@@ -80,6 +81,21 @@ func TestReassignmentCanKeepTheReplicationFactor(t *testing.T) {
 	if r.Code != 1 || !strings.Contains(r.Stdout, "changed from 1 to 2") {
 		t.Errorf("%+v", r)
 	}
+}
+
+func TestListNamesRunningReassignments(t *testing.T) {
+	b := brokertest.StartCluster(t, 2, "min.insync.replicas=1")[0]
+	mustRun(t, b, "kafka-topics --create --topic t --replica-assignment 1", "")
+	b.Cause(brokertest.Event{Kind: brokertest.ReplicasOutOfSync, Broker: 2}) // so that the move does not end
+	plan := writeFile(t, `{"partitions":[{"topic":"t","partition":0,"replicas":[2]}]}`)
+	mustRun(t, b, "kafka-reassign-partitions --execute --reassignment-json-file "+plan, "")
+	const want = "Current partition reassignments:\nt-0: replicas: 2,1. adding: 2. removing: 1.\n"
+	testkit.Eventually(t, "the reassignment in the list", func() error {
+		if got := mustRun(t, b, "kafka-reassign-partitions --list", ""); got != want {
+			return fmt.Errorf("the list is %q", got)
+		}
+		return nil
+	})
 }
 
 func TestCancelEndsMoveBetweenLogDirs(t *testing.T) {

@@ -169,30 +169,25 @@ func readKafkaPlan(file string) ([]ops.Move, error) {
 }
 
 func (a *admin) kafkaListReassignments(ctx context.Context) error {
-	resp, err := ops.Request[*kmsg.ListPartitionReassignmentsResponse](ctx, a.Admin, kmsg.NewPtrListPartitionReassignmentsRequest())
-	if err == nil {
-		err = ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments")
-	}
+	moving, err := ops.ListReassignments(ctx, a.AsClient())
 	if err != nil {
 		return err
 	}
-	if len(resp.Topics) == 0 {
+	if len(moving) == 0 {
 		fmt.Fprintln(a.env.Stdout, "No partition reassignments found.")
 		return nil
 	}
 	fmt.Fprintln(a.env.Stdout, "Current partition reassignments:")
-	slices.SortFunc(resp.Topics, func(a, b kmsg.ListPartitionReassignmentsResponseTopic) int { return strings.Compare(a.Topic, b.Topic) })
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			fmt.Fprintf(a.env.Stdout, "%s-%d: replicas: %s.", t.Topic, p.Partition, joinWithCommas(p.Replicas))
-			if len(p.AddingReplicas) > 0 {
-				fmt.Fprintf(a.env.Stdout, " adding: %s.", joinWithCommas(p.AddingReplicas))
-			}
-			if len(p.RemovingReplicas) > 0 {
-				fmt.Fprintf(a.env.Stdout, " removing: %s.", joinWithCommas(p.RemovingReplicas))
-			}
-			fmt.Fprintln(a.env.Stdout)
+	for _, name := range ops.SortedPartitions(moving) {
+		m := moving[name]
+		fmt.Fprintf(a.env.Stdout, "%s: replicas: %s.", name, joinWithCommas(m.Replicas))
+		if len(m.Adding) > 0 {
+			fmt.Fprintf(a.env.Stdout, " adding: %s.", joinWithCommas(m.Adding))
 		}
+		if len(m.Removing) > 0 {
+			fmt.Fprintf(a.env.Stdout, " removing: %s.", joinWithCommas(m.Removing))
+		}
+		fmt.Fprintln(a.env.Stdout)
 	}
 	return nil
 }
@@ -422,12 +417,7 @@ func (a *admin) setBrokerConfigs(ctx context.Context, brokers []int32, changes .
 
 // clearThrottles removes what --throttle has set.
 func (a *admin) clearThrottles(ctx context.Context, s *ops.State, plan []ops.Move) error {
-	var brokers []int32
-	for _, b := range s.Brokers {
-		if b.Live {
-			brokers = append(brokers, b.ID)
-		}
-	}
+	brokers := ops.LiveIDs(s.Brokers)
 	var topics []string
 	for _, m := range plan {
 		if _, known := s.Find(m.Topic, m.Partition); known && !slices.Contains(topics, m.Topic) {
