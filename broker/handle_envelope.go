@@ -21,21 +21,24 @@ var envelopeAPI = api{
 
 // handleEnvelope serves API key 58, v0: another broker declares that it will send all later requests on this connection on
 // behalf of a client that has logged in to that broker's web console or REST API. Those requests are authorized as that
-// client. Needs ClusterAction. Unless the brokers authenticate with a cluster secret, the other broker must also be a super
+// client. Needs ClusterAction. Unless the other broker has proved the cluster secret, it must also be a super
 // user. Otherwise it could gain permissions by naming a client that has more permissions than it does. A session of a
 // delegation token is denied, because the new session would outlive the token.
 func (h *handlers) handleEnvelope(r *network.Request) {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	who, err := interbroker.ReadEnvelope(r.Msg.(*kmsg.EnvelopeRequest))
-	switch l := h.Config().Broker().Listeners.InterBroker(); {
+	// While brokers move between a listener with the secret and one with a login, they arrive at both.
+	l, hasProvedSecret := h.Config().Broker().Listeners.InterBroker(), h.HasProvedSecret(r.Session)
+	isWhereBrokersArrive := l != nil && (r.Session.Listener.Name() == l.Name || hasProvedSecret || h.UsesClusterSecret)
+	switch {
 	case r.Session.TokenID != "" || r.Session.IsRepresented():
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
-	case l == nil || r.Session.Listener.Name() != l.Name || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || (!h.UsesClusterSecret && !h.isSuperUser(r)):
+	case !isWhereBrokersArrive || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || (!hasProvedSecret && !h.isSuperUser(r)):
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
 	case err != nil || who.Principal.Type == request.NodePrincipal.Type:
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
 	default:
-		if !h.UsesClusterSecret { // without a cluster secret, the sender may be any super user rather than a broker, so audit this
+		if !hasProvedSecret { // without the cluster secret, the sender may be any super user rather than a broker, so audit this
 			login := network.Authentication{Mechanism: "ENVELOPE", Principal: who.Principal, Previous: r.Session.Principal, Certificate: r.Session.Certificate}
 			r.Wait(network.ForService, network.OwnDeadline, func(context.Context) { err = connectionHandler{h}.Authenticated(r.Conn, &login) })
 			if err != nil {

@@ -186,7 +186,7 @@ func (b *Broker) buildControlPath() (err error) {
 	if err := b.readClusterSecret(); err != nil {
 		return err
 	}
-	b.UsesClusterSecret = b.secret != nil
+	b.UsesClusterSecret = b.opts.Config.Broker().Authorization.BrokersProveSecret
 	b.security = security.New(security.Options{
 		NodeID:         b.NodeID,
 		Config:         b.atOpen,
@@ -253,7 +253,7 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 		bound, err := b.listen(ctx, l)
 		if _, isStored := errors.AsType[*security.StoredSettingsError](err); isStored {
 			if l.InterBroker {
-				return fmt.Errorf(`%w; to change them while the broker is down, follow "Dynamic settings of a listener" in the security guide`, err)
+				return fmt.Errorf(`%w; to change them while the broker is down, follow "Dynamic settings of a listener" in the security reference`, err)
 			}
 			continue
 		}

@@ -30,7 +30,7 @@ func (b *Broker) SecurityFacts() *facts.Broker {
 	f.Tokens, f.TokensLeftOut = b.security.TokenFacts(superUsers)
 	for _, l := range b.listeners {
 		described := l.security.Facts("Kafka", l.Addr().String())
-		if b.secret != nil && l.cfg.InterBroker {
+		if b.secret != nil && takesSecret(l.cfg) {
 			described.Logins = append(described.Logins, "cluster secret with TLS 1.3")
 		}
 		f.Listeners = append(f.Listeners, described)

@@ -96,5 +96,5 @@ func ExplainHandshake(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "failed to parse client certificate") {
 		return err
 	}
-	return fmt.Errorf("%w. Java accepts some certificates that Go does not read: it has to be issued again, see Certificates in docs/guides/security.md", err)
+	return fmt.Errorf("%w. Java accepts some certificates that Go does not read: it has to be issued again, see Certificates in docs/reference/security.md", err)
 }

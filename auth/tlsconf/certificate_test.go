@@ -165,7 +165,7 @@ func TestRejectionOfAnUnreadableClientCertificateIsExplained(t *testing.T) {
 	}
 	defer server.Close()
 	err = ExplainHandshake(tls.Server(server, s.Config()).Handshake())
-	if err == nil || !strings.Contains(err.Error(), "docs/guides/security.md") || !strings.Contains(err.Error(), "PrintableString") {
+	if err == nil || !strings.Contains(err.Error(), "docs/reference/security.md") || !strings.Contains(err.Error(), "PrintableString") {
 		t.Error(err)
 	}
 }

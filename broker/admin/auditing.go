@@ -50,8 +50,8 @@ func (h *Handlers) isAdministrative(r *network.Request) bool {
 // isFromOtherBroker reports whether a request comes from another broker. Without a cluster secret, other brokers are recognized by
 // listener and client id, so an administrator with ClusterAction could pose as a broker.
 func (h *Handlers) isFromOtherBroker(r *network.Request) bool {
-	if h.UsesClusterSecret {
-		return r.Session.Principal == request.NodePrincipal && r.Session.TokenID == ""
+	if hasProved := h.HasProvedSecret(r.Session); hasProved || h.UsesClusterSecret {
+		return hasProved
 	}
 	l := h.Config().Broker().Listeners.InterBroker()
 	name, ok := strings.CutPrefix(r.ClientID, "broker-")

@@ -59,7 +59,7 @@ func newDialer(network env.Network, c *config.Config, listener string, protocol 
 	previous *tlsconf.Client) (*Dialer, error) {
 	d := &Dialer{network: network, clientID: fmt.Sprintf("broker-%d", c.Broker().NodeID), hostRule: tlsconf.HostRuleOf(c.IsStrict()),
 		liveness: livenessOf(c.Broker().Metadata.BrokerSessionTimeout)}
-	if secret != nil {
+	if secret != nil && !secret.isOnlyAccepted {
 		d.tls = secret.Config
 		return d, nil
 	}

@@ -115,7 +115,7 @@ func TestOnlyNodesOfTheClusterOpenStreams(t *testing.T) {
 // and only the new one do not reach each other.
 func TestSecretIsChangedNodeByNode(t *testing.T) {
 	newer, older := testSecret(t, "n"), testSecret(t, "o")
-	both := &Secret{append(slices.Clone(newer.keys), older.keys...)}
+	both := &Secret{keys: append(slices.Clone(newer.keys), older.keys...)}
 	nodes := map[string]*Secret{"old": older, "both": both, "new": newer}
 	for from, dialing := range nodes {
 		for to, listening := range nodes {

@@ -49,6 +49,9 @@ type NetworkOptions struct {
 	Name   string  // the listener's name, for audit events
 	Dialer *Dialer // connects to the controller listeners of other nodes
 	Secret *Secret // nil if the cluster has none
+	// OptionalSecret is set in the place of Secret while a running cluster gets its first secret. A peer may then prove it or not.
+	// Both kinds are treated as in a cluster without a secret.
+	OptionalSecret *Secret
 	// Authenticator authenticates other nodes if the cluster has no secret. If it is nil, every client is ANONYMOUS.
 	Authenticator Authenticator
 	// Authorize returns why a principal may not act for the cluster (ClusterAction), nil if it may. It is not called for
@@ -260,6 +263,11 @@ func (n *Network) authenticate(ctx context.Context, s *stream) (frame []byte, er
 	byAddress := false
 	if a != nil {
 		s.principal, byAddress = a.AnonymousPrincipal(s.address)
+	}
+	if n.opts.OptionalSecret != nil {
+		if err := n.acceptOptionalSecret(ctx, s); err != nil {
+			return nil, err
+		}
 	}
 	if config != nil {
 		t, err := n.handshake(ctx, s.raw, config)

@@ -29,7 +29,10 @@ const minSecretLength = 32
 // Both ends of a connection have to use the same key, and nodes that have not been restarted yet know only the old one.
 // So the connecting node lists the names of its keys in the TLS handshake, and the listening node chooses one that both
 // have.
-type Secret struct{ keys []derivedCertKey } // the current key first
+type Secret struct {
+	keys           []derivedCertKey // the current key first
+	isOnlyAccepted bool             // a [Dialer] does not use it, because other nodes may not have it yet
+}
 
 // derivedCertKey is a private key with its certificate, both derived from one secret text.
 type derivedCertKey struct {
@@ -49,6 +52,7 @@ func ClusterSecret(b *config.Broker) (*Secret, error) {
 	if err != nil {
 		return nil, fmt.Errorf("barnabas.cluster.secret: %w", err)
 	}
+	s.isOnlyAccepted = !m.ProvesSecret()
 	if m.PreviousSecret != "" {
 		previous, err := NewSecret(auth.NewSecret(m.PreviousSecret))
 		if err != nil {
@@ -78,7 +82,8 @@ func NewSecret(text auth.Secret) (*Secret, error) {
 		return nil, err
 	}
 	hash := sha256.Sum256(public)
-	return &Secret{[]derivedCertKey{{tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, public, "barnabas-" + hex.EncodeToString(hash[:8])}}}, nil
+	key := derivedCertKey{tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, public, "barnabas-" + hex.EncodeToString(hash[:8])}
+	return &Secret{keys: []derivedCertKey{key}}, nil
 }
 
 // Config returns the TLS configuration for one connection, the same for both ends. The certificates only carry the public

@@ -91,16 +91,28 @@ func (c *Context) IsBetweenNodes(s *network.Session, key int16) bool {
 	return c.Access.Authorize(s.Principal, s.Host, acl.ClusterAction, acl.Cluster()).Allowed
 }
 
-// decideByClusterSecret makes the decisions that depend on the cluster secret (barnabas.cluster.secret), if there is one. A node that has
-// proved that it knows the secret may do everything, like a broker of Apache Kafka that is listed in super.users. All other clients are
+// HasProvedSecret reports whether a session is that of a node that knows the cluster secret (barnabas.cluster.secret). A delegation token
+// does not prove the secret, even if the token's owner is the node principal.
+func (c *Context) HasProvedSecret(s *network.Session) bool {
+	return (c.UsesClusterSecret || c.AcceptsClusterSecret) && s.Principal == NodePrincipal && s.TokenID == ""
+}
+
+// decideByClusterSecret makes the decisions that depend on the cluster secret, if there is one. A node that has proved that it knows the
+// secret may do everything, like a broker of Apache Kafka that is listed in super.users. Where brokers use the secret, other clients are
 // denied ClusterAction, regardless of ACLs.
+//
+// The exception is a super user that has logged in. While a rolling restart moves the brokers to a listener with a login, those that
+// have restarted connect in that way. Without the exception, such a cluster could be secured only with a full stop.
 func (c *Context) decideByClusterSecret(r *network.Request, op acl.Operation) (d acl.Decision, decided bool) {
-	if !c.UsesClusterSecret {
+	s := r.Session
+	if c.HasProvedSecret(s) {
+		return acl.Decision{Allowed: true}, true
+	}
+	if !c.UsesClusterSecret || op != acl.ClusterAction {
 		return d, false
 	}
-	// A delegation token does not prove the secret, even if the token's owner is the node principal.
-	isNode := r.Session.Principal == NodePrincipal && r.Session.TokenID == ""
-	return acl.Decision{Allowed: isNode}, isNode || op == acl.ClusterAction
+	hasLoggedIn := s.Authenticated && s.TokenID == "" && !s.IsRepresented()
+	return acl.Decision{Allowed: hasLoggedIn && c.Access.Authorize(s.Principal, s.Host, op, acl.Cluster()).Reason == acl.SuperUser}, true
 }
 
 func (c *Context) isPermissionListed(r *network.Request, op acl.Operation, t acl.ResourceType) bool {

@@ -54,6 +54,8 @@ type Context struct {
 	UsesClusterSecret bool                    // the nodes recognize each other by a cluster secret; see decideByClusterSecret
 	Audit             *audit.Log              // nil if there is no audit log
 	LogLimiter        audit.LogLimiter        // rate-limits the log lines that clients can cause; see LimitedLogger
+	// AcceptsClusterSecret is true if other brokers can prove the secret here. They may do so without UsesClusterSecret, during a rolling change.
+	AcceptsClusterSecret bool
 	// OnLogin is called after each successful login, at any listener for clients. It may be nil.
 	OnLogin func(auth.Principal)
 	// PermissionChanges is incremented when the ACLs change, or the groups to which principals belong; see [AccessView].

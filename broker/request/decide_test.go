@@ -66,6 +66,26 @@ func TestOnlyTheClusterSecretMakesTrafficOneBetweenNodes(t *testing.T) {
 	}
 }
 
+// During a move to another listener, brokers log in as a super user. No other client may use that way.
+func TestOnlyASuperUserWithALoginStandsInForTheClusterSecret(t *testing.T) {
+	node := auth.User("node")
+	authorizer := acl.NewStandardAuthorizer(acl.Options{SuperUsers: []auth.Principal{node, auth.Anonymous}, DryRun: true, AllowEveryoneIfNoACLFound: true})
+	c := contextForFetch(authorizer, Permission{acl.ClusterAction, acl.ClusterResource})
+	c.UsesClusterSecret = true
+	for session, want := range map[*network.Session]bool{
+		{Principal: node, Authenticated: true}:                   true,
+		{Principal: node, Authenticated: true, TokenID: "token"}: false,
+		{Principal: node}:                                    false, // by its address
+		{Principal: auth.Anonymous}:                          false,
+		{Principal: auth.User("alice"), Authenticated: true}: false,
+	} {
+		session.Listener = &network.Listener{}
+		if got := c.IsBetweenNodes(session, protocol.KeyFetch); got != want {
+			t.Errorf("%+v counts as a node: %v", session, got)
+		}
+	}
+}
+
 // An ACL allows all groups with a prefix, and another one denies one of them. The internal topics of that group belong to another
 // application, so the advice must not give them away.
 func TestNoPrefixIsSuggestedForTheTopicsOfADeniedGroup(t *testing.T) {

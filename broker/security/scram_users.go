@@ -115,7 +115,7 @@ func (m *Manager) createSeedCredential(ctx context.Context, store metadata.Store
 		}
 		if slices.Contains(UsedSeeds(image, metadata.UsedScramSeedsKey), seedID(u)) {
 			m.logger.Warn("a user of barnabas.scram.users is not created, because the entry counts as used; "+
-				"remove the entry, or see 'Locked out' in docs/guides/security.md",
+				"remove the entry, or see 'Locked out' in docs/reference/security.md",
 				"user", u.Name, "mechanism", u.Hash.Mechanism())
 			return nil
 		}

@@ -78,7 +78,7 @@ func (c *Conn) identify(r *network.Request) {
 	s := r.Session
 	c.knownSession, c.knownID = s, r.ClientID
 	broker := brokerOfClientID(r.ClientID)
-	isNode := (c.Context.UsesClusterSecret || broker >= 0) && c.Context.IsBetweenNodes(s, protocol.KeyFetch)
+	isNode := (c.Context.HasProvedSecret(s) || broker >= 0) && c.Context.IsBetweenNodes(s, protocol.KeyFetch)
 	if !isNode {
 		broker = -1
 	}

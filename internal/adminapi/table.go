@@ -15,7 +15,7 @@ func Methods() []*Info {
 	return []*Info{
 		Incidents.Info(), Notices.Info(), CheckNextStart.Info, UnappliedBrokers.Info, Statistics.Info, HiddenSettings.Info, CompareSettings.Info,
 		TenantBytes.Info, OthersTenantBytes.Info, RemoteSummaries.Info, OpenReplicaStream.Info, Multiplex.Info, DescribeCompaction.Info, Latency.Info,
-		ReadCopy.Info,
+		ReadCopy.Info, DryRunDenials.Info(),
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		ListDamage.Info(), InspectLoss.Info, AcceptLoss.Info,
 		DeletedTopics.Info(), PurgeableTopics.Info(), KeptLogs.Info, AllKeptLogs.Info, KeptPositions.Info(), UsersOfTopics.Info,
@@ -90,6 +90,13 @@ var (
 		},
 		IsCharged: true,
 	}, nil)
+
+	// DryRunDenials filters no names. Its list is empty outside a dry run, and in one every client may describe everything.
+	DryRunDenials = newPaged[None](Info{
+		Name: "acl.dry-run-denials", Doc: "the requests that have passed since the broker's start only because of barnabas.acl.dry.run",
+		OnCluster: all(acl.Describe),
+		IsCharged: true,
+	}, nil, statsapi.DryRunPart.Key)
 
 	HiddenSettings = newMethod[None, []Setting](Info{
 		Name: "settings.hidden", Doc: "the settings that brokers compare, and whose values DescribeConfigs hides; also the broker's machine and clock",

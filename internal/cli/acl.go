@@ -17,8 +17,8 @@ import (
 )
 
 func aclCommand() *command {
-	return &command{name: "acl", summary: "list, create, delete, explain and check ACLs", sub: []*command{
-		aclListCommand(), aclCreateCommand(), aclDeleteCommand(), aclExplainCommand(), aclLintCommand(),
+	return &command{name: "acl", summary: "list, create, delete, explain, check and suggest ACLs", sub: []*command{
+		aclListCommand(), aclCreateCommand(), aclDeleteCommand(), aclExplainCommand(), aclLintCommand(), aclSuggestCommand(),
 	}}
 }
 

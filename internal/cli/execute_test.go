@@ -15,7 +15,7 @@ var actsWithoutExecute = map[string][]string{
 		"topic list", "topic describe", "topic offsets", "group list", "group describe", "group offsets", "config list", "config describe",
 		"schema list", "schema show", "schema check", "cluster status", "cluster quorum", "cluster can-restart", "cluster latency",
 		"cluster info", "cluster brokers", "cluster log-dirs", "cluster api-versions", "cluster producers", "client list",
-		"acl list", "acl explain", "acl lint", "user list", "user describe", "user hash", "quota list", "token list", "cert show", "key status",
+		"acl list", "acl explain", "acl lint", "acl suggest", "user list", "user describe", "user hash", "quota list", "token list", "cert show", "key status",
 		"mirror list", "mirror describe", "remote status", "audit verify", "audit search", "security report", "tenant list",
 		"profile list", "profile show", "profile current",
 	},

@@ -122,7 +122,7 @@ type Authorization struct {
 	DryRun                    bool     `key:"barnabas.acl.dry.run"`
 	PrincipalGroups           string   `key:"barnabas.acl.principal.groups"` // dynamic
 	ProtectedTopics           []string // see the function ProtectedTopics
-	// BrokersProveSecret is true if barnabas.cluster.secret is set and the inter-broker listener is PLAINTEXT. The other
+	// BrokersProveSecret is true if barnabas.cluster.secret is required and the inter-broker listener is PLAINTEXT. The other
 	// protocols authenticate brokers themselves.
 	BrokersProveSecret bool
 }
@@ -254,6 +254,7 @@ type Metadata struct {
 	AutoJoin           bool   `key:"controller.quorum.auto.join.enable"`
 	Secret             string `key:"barnabas.cluster.secret"`          // empty: none
 	PreviousSecret     string `key:"barnabas.cluster.secret.previous"` // empty: none
+	SecretMode         string `key:"barnabas.cluster.secret.mode"`
 }
 
 // Group has the settings of the group coordinator.

@@ -6,7 +6,7 @@ import "slices"
 // SASL, by a certificate or, at a controller listener, by the cluster secret.
 func (c *Config) RequiresLogin(l Listener) bool {
 	needsSASL := l.Protocol.SASL() && !c.ListenerSwitch(l.Name, "barnabas.sasl.anonymous.enable")
-	return needsSASL || c.RequiresCertificate(l) || (l.Controller && c.broker.Metadata.Secret != "")
+	return needsSASL || c.RequiresCertificate(l) || (l.Controller && c.broker.Metadata.RequiresSecret())
 }
 
 // ClientsMustLogIn reports whether the node has a listener with a login for clients, and none at which other machines are served
@@ -24,7 +24,7 @@ func (c *Config) OpenControllerListener() string {
 	m := &c.broker.Metadata
 	if m.NoController {
 		isRemote := slices.ContainsFunc(m.Controllers, func(v Voter) bool { return !isLoopback(v.Host) })
-		if isRemote && m.Secret == "" && m.ControllerProtocol == Plaintext {
+		if isRemote && !m.RequiresSecret() && m.ControllerProtocol == Plaintext {
 			return m.ControllerListener
 		}
 		return ""

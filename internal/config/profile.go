@@ -112,6 +112,9 @@ func (c *Config) reportControllerWeaknesses(add func(local bool, key, format str
 	const key = "barnabas.cluster.secret"
 	m := &c.broker.Metadata
 	i := slices.IndexFunc(c.broker.Listeners, func(l Listener) bool { return l.Controller })
+	if m.Secret != "" && !m.RequiresSecret() {
+		add(false, SecretModeKey, "nodes need not prove the cluster secret, so every program that reaches them can pass for a node")
+	}
 	if m.Secret != "" || (i < 0 && !m.NoController) {
 		return
 	}

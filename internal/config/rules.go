@@ -50,6 +50,7 @@ func (l *loader) crossCheckAndBuild(complete bool) {
 	c.parseDefaults()
 	l.noteRejectedGroupProtocols()
 	l.checkFIPS()
+	l.checkSecretMode()
 	l.enforceStrictProfile()
 }
 

@@ -21,6 +21,7 @@ var secureValues = []secureValue{
 	{"sasl.enabled.mechanisms", "SCRAM-SHA-512", true},
 	{"allow.everyone.if.no.acl.found", "false", false},
 	{"barnabas.acl.dry.run", "false", false},
+	{SecretModeKey, SecretRequired, false},
 	{"ssl.client.auth", "required", false},
 	{"ssl.enabled.protocols", "TLSv1.2,TLSv1.3", false},
 }

@@ -28,7 +28,7 @@ func (c *Config) buildTypedSettings(before *Broker) *Broker {
 	b.SubjectTopics = c.subjectTopics(func(string, string, ...any) {})
 	b.Authorization.ProtectedTopics = ProtectedTopics(func(key string) string { v, _ := c.Value(key); return v })
 	if l := b.Listeners.InterBroker(); l != nil {
-		b.Authorization.BrokersProveSecret = b.Metadata.Secret != "" && l.Protocol == Plaintext
+		b.Authorization.BrokersProveSecret = b.Metadata.RequiresSecret() && l.Protocol == Plaintext
 	}
 	if b.MetadataLogDir == "" && len(b.LogDirs) > 0 {
 		b.MetadataLogDir = b.LogDirs[0]

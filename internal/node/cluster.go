@@ -106,8 +106,12 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	if err != nil {
 		return nil, err
 	}
+	options := interbroker.NetworkOptions{Name: listener.Name, Logger: n.logger}
 	var authenticator interbroker.Authenticator
-	if secret == nil {
+	if b.Metadata.RequiresSecret() {
+		options.Secret = secret
+	} else {
+		options.OptionalSecret = secret
 		out.store, out.access = &deferredStore{}, newControllerAccess(authorizer)
 		out.door = &controllerDoor{hasNoLogin: !c.RequiresLogin(listener), current: n.currentConfig, store: out.store}
 		out.door.expectsOthers.Store(!out.onlyVoter)
@@ -138,8 +142,8 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 		}
 		return facts.Listener{Name: listener.Name, Kind: "controller", Address: socket.Addr().String(), Encryption: "TLS 1.3", Logins: []string{"cluster secret"}}
 	}
-	out.tools = n.newControllerTools(listener.Name, secret != nil)
-	options := interbroker.NetworkOptions{Name: listener.Name, Dialer: dialer, Secret: secret, Authenticator: authenticator, Tools: out.tools, Logger: n.logger}
+	out.tools = n.newControllerTools(listener.Name, options.Secret != nil)
+	options.Dialer, options.Authenticator, options.Tools = dialer, authenticator, out.tools
 	if out.access != nil {
 		options.Authorize, options.AuthorizeTool = out.access.authorize, out.access.authorizeTool
 		options.AdmitOtherMachine = out.door.admit

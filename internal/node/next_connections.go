@@ -27,7 +27,7 @@ import (
 const (
 	peerCheckTimeout = 5 * time.Second
 	peerMechanismKey = "sasl.mechanism.inter.broker.protocol"
-	cutOffAdvice     = `follow "Change the inter-broker listener" in the security guide`
+	cutOffAdvice     = `follow "Change the inter-broker listener" in the security reference`
 )
 
 // nextCutOff returns why this broker and the other running ones could not connect after its next start.
@@ -73,12 +73,12 @@ func outgoingSettings(c *config.Config) string {
 	if l.Protocol.SASL() {
 		mechanism, _ = c.Value(peerMechanismKey)
 	}
-	return fmt.Sprintln(l.Name, l.Protocol, mechanism, c.Broker().Authorization.BrokersProveSecret)
+	return fmt.Sprintln(l.Name, l.Protocol, mechanism, l.Protocol == config.Plaintext && c.Broker().Metadata.ProvesSecret())
 }
 
 // incomingSettings describes all that checkIncoming reads of a configuration.
 func incomingSettings(c *config.Config) string {
-	text := fmt.Sprintln(outgoingSettings(c), c.NodePrincipals())
+	text := fmt.Sprintln(outgoingSettings(c), c.NodePrincipals(), c.Broker().Metadata.Secret != "", c.Broker().Metadata.RequiresSecret())
 	for _, l := range c.Broker().Listeners {
 		text += fmt.Sprintln(l.Name, l.Protocol, l.Advertised, enabledMechanisms(c, l.Name))
 	}
@@ -123,7 +123,7 @@ func (n *Node) newTrialLogin(next *config.Config) peerCheck {
 	b := next.Broker()
 	l := b.Listeners.InterBroker()
 	var secret *interbroker.Secret
-	if b.Authorization.BrokersProveSecret {
+	if l.Protocol == config.Plaintext {
 		secret, _ = interbroker.ClusterSecret(b) // checkFiles reports an error
 	}
 	dialer, dialerErr := interbroker.NewDialer(n.opts.Env.Network, next, l.Name, l.Protocol, secret)
@@ -145,8 +145,8 @@ func (n *Node) newTrialLogin(next *config.Config) peerCheck {
 		switch {
 		case !errors.Is(err, kerr.ClusterAuthorizationFailed):
 			return nil
-		case n.broker.UsesClusterSecret && secret == nil: // then no ACL and no entry of super.users would help
-			return fmt.Errorf("broker %d accepts only brokers that prove barnabas.cluster.secret, so all must stop for this change", peer.ID)
+		case n.broker.UsesClusterSecret: // then no ACL would help
+			return fmt.Errorf("broker %d accepts only brokers that prove barnabas.cluster.secret, or log in as one of its super.users", peer.ID)
 		}
 		return fmt.Errorf("its principal at listener %s is not in super.users of broker %d, and lacks ClusterAction", l.Name, peer.ID)
 	}
@@ -168,6 +168,8 @@ func (n *Node) checkIncoming(ctx context.Context, peer *metadata.Broker, present
 	mechanism := settings[peerMechanismKey]
 	before, after := present.Broker().Listeners.Find(name), next.Broker().Listeners.Find(name)
 	switch {
+	case next.Broker().Metadata.RequiresSecret() && settings[config.SecretModeKey] == config.SecretAccepted:
+		return fmt.Errorf("broker %d does not prove the cluster secret yet; first give all nodes %s=prove", peer.ID, config.SecretModeKey)
 	case before == nil || !before.Advertised:
 		return nil
 	case after == nil || !after.Advertised:
@@ -182,8 +184,7 @@ func (n *Node) checkIncoming(ctx context.Context, peer *metadata.Broker, present
 	isConnected := func(principal string) bool {
 		return n.broker.Sockets.HasSession(func(s *network.Session) bool { return s.Listener.Name() == name && s.Principal.String() == principal })
 	}
-	acceptsSecret := after.InterBroker && next.Broker().Authorization.BrokersProveSecret
-	if before.Protocol == config.Plaintext && !acceptsSecret && isConnected(request.NodePrincipal.String()) {
+	if before.Protocol == config.Plaintext && next.Broker().Metadata.Secret == "" && isConnected(request.NodePrincipal.String()) {
 		return fmt.Errorf("broker %d proves barnabas.cluster.secret at the listener %s, which would no longer accept it", peer.ID, name)
 	}
 	if i := slices.IndexFunc(next.NodePrincipals(), isConnected); i >= 0 && !after.InterBroker {

@@ -152,7 +152,7 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 	add("barnabas.cluster.secret", err)
 	add("barnabas.cluster.secret", s.checkSecretIsKnown(b))
 	withDynamic := c.WithStored(s.node.store.Image(), s.node.NodeID())
-	for _, l := range authenticatingListeners(b, secret != nil) {
+	for _, l := range authenticatingListeners(b, b.Metadata.RequiresSecret()) {
 		settings := withDynamic
 		if l.Controller { // it opens before the node has the metadata
 			settings = c

@@ -222,11 +222,11 @@ func TestNodePasswordOfSecurityGuide(t *testing.T) {
 	t.Parallel()
 	tools.Need(t, "openssl")
 	settings := ""
-	for _, block := range regexp.MustCompile("(?s)```properties nodes\n(.*?)```").FindAllStringSubmatch(readGuide(t, "security.md"), -1) {
+	for _, block := range regexp.MustCompile("(?s)```properties nodes\n(.*?)```").FindAllStringSubmatch(readGuide(t, "../reference/security.md"), -1) {
 		settings += block[1]
 	}
 	inMachine := strings.NewReplacer("/etc/barnabas", "etc").Replace
-	w := parse(t, "security.md", "nodes")
+	w := parse(t, "../reference/security.md", "nodes")
 	w.Script = inMachine(w.Script)
 	runBetween(t, w, "cat > guide.properties <<'END'\n"+inMachine(settings)+"END\n"+threeScramNodes, `
 for id in 1 2 3; do

@@ -89,7 +89,7 @@ func TestLoadBalancersOfSecurityGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	block := func(info string) string {
-		_, rest, _ := strings.Cut(readGuide(t, "security.md"), "```"+info+"\n")
+		_, rest, _ := strings.Cut(readGuide(t, "../reference/security.md"), "```"+info+"\n")
 		text, _, _ := strings.Cut(rest, "```")
 		return text
 	}

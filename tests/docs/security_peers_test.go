@@ -46,5 +46,5 @@ openssl() { command openssl "$@" -passin pass:a-long-password; }`,
 func TestSharedPortOfSecurityGuide(t *testing.T) {
 	t.Parallel()
 	tools.Need(t, "python3")
-	runOnFreePorts(t, parse(t, "security.md", "port"))
+	runOnFreePorts(t, parse(t, "../../tests/docs/testdata/shared_port.txt", ""))
 }

@@ -19,6 +19,7 @@ func excusedCommands() map[string]string {
 			"tenant add", "schema register", "acl create", "user create", "user password", "user expire-old-password", "user delete", "quota set", "quota delete",
 			"token create", "token renew", "token expire", "kafka-console-producer", "kafka-producer-perf-test"},
 		"it reads one topic; TestUndelete has a wide one": {"topic undelete"},
+		"it needs a dry run, whose denials are bounded":   {"acl suggest"},
 		"it needs no cluster": {"version", "help", "completion", "cluster plan", "user hash",
 			"profile create", "profile list", "profile show", "profile current", "profile use", "profile clear", "profile delete",
 			"cert ca", "cert server", "cert client", "cert show", "kafka-storage", "cluster apply-journal",

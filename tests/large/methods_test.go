@@ -96,6 +96,7 @@ func (c *fixture) calls() []call {
 		single(adminapi.CanTakeOver, none),
 		single(adminapi.WaitingDeletions, none),
 		single(adminapi.UnappliedBrokers, none),
+		paged(adminapi.DryRunDenials, none),
 		single(adminapi.Latency, none, times(`"windowMs"`, brokerCount)),
 		single(adminapi.HiddenSettings, none),
 		single(adminapi.CompareSettings, nil),

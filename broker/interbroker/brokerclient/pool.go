@@ -48,7 +48,11 @@ func (p *Pool) Configure(c *config.Config) error {
 	if l == nil {
 		return nil
 	}
-	dialer, err := p.Dialer().Successor(p.Network, c, l.Name, l.Protocol, p.secret)
+	var secret *interbroker.Secret
+	if l.Protocol == config.Plaintext { // the other protocols authenticate brokers themselves
+		secret = p.secret
+	}
+	dialer, err := p.Dialer().Successor(p.Network, c, l.Name, l.Protocol, secret)
 	if err == nil {
 		dialer.KeepToken(p.dialer.Load())
 		p.dialer.Store(dialer)

@@ -176,7 +176,7 @@ var table = []Row{
 		Guide:   "guides/tiered-storage.md#when-the-store-has-lost-objects"},
 	{Kind: KindListener, Severity: Critical,
 		Meaning: "A listener with dynamic settings is closed, because its settings did not load at the start.",
-		Guide:   "guides/security.md#dynamic-settings-of-a-listener"},
+		Guide:   "reference/security.md#dynamic-settings-of-a-listener"},
 	{Kind: KindLost, Severity: Critical,
 		Meaning: "Records are damaged or missing, and no replica has a good copy. Readers stop before them.",
 		Guide:   "guides/damage.md#no-replica-has-a-good-copy"},
@@ -260,7 +260,7 @@ var table = []Row{
 		Meaning: "A member of `barnabas.acl.principal.groups` can match no client, so a Deny for its group misses it."},
 	{Kind: KindOpenController, Severity: Notice, // the repair needs restarts, which wait for a healthy cluster
 		Meaning: "Clients must log in, but other machines reach a controller listener without a login.",
-		Guide:   "guides/security.md#nodes-of-a-cluster"},
+		Guide:   "reference/security.md#authentication-of-nodes"},
 	{Kind: KindPlacement, Severity: Notice, LogAfter: restartTime,
 		Meaning: "The loss of one rack or machine would stop writes."},
 	{Kind: KindFewReplicas, Severity: Notice, NeedsAllBrokers: true, LogAfter: restartTime,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -110,16 +111,22 @@ func (x *examination) checkControllerReachable(ctx context.Context, dialer *inte
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	err := x.s.Connect(ctx, dialer, at)
-	var name *net.OpError
 	switch {
 	case err == nil:
 		x.add("controllers", OK, "", "controller %s responds", at)
-	case errors.Is(err, platform.ErrConnectionRefused), errors.As(err, &name) && name.Op == "dial", errors.Is(err, context.DeadlineExceeded):
+	case isUnreachable(err):
 		x.add("controllers", Warning, "A new cluster needs all controllers to start, and a majority afterwards.", "controller %s cannot be reached: %v", at, err)
 	default:
 		x.add("controllers", Problem, "All nodes need the same barnabas.cluster.secret, or credentials that the controller listener accepts.",
 			"controller %s rejects this node: %v", at, err)
 	}
+}
+
+// isUnreachable reports whether a connection has failed because nothing responds at its address, as before a node's start.
+func isUnreachable(err error) bool {
+	failure, isOpError := errors.AsType[*net.OpError](err)
+	isLate := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+	return isLate || errors.Is(err, platform.ErrConnectionRefused) || (isOpError && failure.Op == "dial")
 }
 
 // probeController opens a connection to a controller and closes it. Success proves that the controller accepts this node's

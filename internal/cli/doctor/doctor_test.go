@@ -32,7 +32,7 @@ func healthy() System {
 	}
 	s.Connect = func(context.Context, *interbroker.Dialer, string) error { return nil }
 	s.ConnectBroker = func(context.Context, *interbroker.Dialer, string) (*interbroker.Conn, error) {
-		return nil, errors.New("connection refused")
+		return nil, syscall.ECONNREFUSED
 	}
 	s.Free = func(string) (uint64, uint64, error) { return 1 << 40, 1 << 41, nil }
 	s.MaxFiles = func() (uint64, error) { return 1 << 20, nil }

@@ -21,7 +21,7 @@ const (
 
 // Check is the result of one check.
 type Check struct {
-	Area   string `json:"area"` // configuration, listener, certificate, sasl, acl, settings, storage, limits
+	Area   string `json:"area"` // configuration, listener, certificate, sasl, acl, brokers, settings, storage, limits
 	Status Status `json:"status"`
 	Text   string `json:"text"`
 	Do     string `json:"do,omitempty"` // what to do about it

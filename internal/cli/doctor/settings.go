@@ -3,6 +3,8 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -15,9 +17,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// checkSettingsDrift compares the file with the settings of the running brokers, as the broker will after its start. It does not ask
-// the broker, because the file may have changed since the broker read it. A difference is only a warning: a rolling change
-// has to begin with one broker.
+// errRejected means that a broker has accepted a connection, and that TLS or the login has then failed. A node with such a file would
+// start and vote, but could not replicate.
+var errRejected = errors.New("TLS or the login fails")
+
+const rejectionAdvice = "Give this node the authority, the credentials and the cluster secret that the running brokers use between each other. " +
+	"If all nodes change at once, stop them first."
+
+// asRejection wraps errRejected around the error of a connection to a broker, unless no broker runs there. err may be nil.
+func asRejection(address string, err error) error {
+	if err == nil || isUnreachable(err) {
+		return err
+	}
+	return fmt.Errorf("%w at the running broker %s: %w", errRejected, address, err)
+}
+
+// checkSettingsDrift logs in to the running brokers, and reports a problem if that fails. It then compares the file with
+// their settings, as the broker will after its start. It does not ask the broker, because the file may have changed since the
+// broker read it. A difference is only a warning: a rolling change has to begin with one broker.
 func (x *examination) checkSettingsDrift(ctx context.Context) {
 	seeds := x.seedBrokers()
 	if len(seeds) == 0 || x.o.Offline {
@@ -35,10 +52,19 @@ func (x *examination) checkSettingsDrift(ctx context.Context) {
 	}
 	var brokers []kmsg.MetadataResponseBroker
 	var cluster map[string]string
+	var rejected error
 	for _, seed := range seeds {
 		if brokers, cluster, err = x.fetchBrokersAndDefaults(ctx, dialer, seed); err == nil {
 			break
 		}
+		// If this node runs, it has the settings from before the file was changed. So its own rejection says nothing about the next start.
+		if errors.Is(err, errRejected) && seed != net.JoinHostPort(x.advertisedAddress(*l)) {
+			rejected = err
+		}
+	}
+	if err != nil && rejected != nil {
+		x.add("brokers", Problem, rejectionAdvice, "%v", rejected)
+		return
 	}
 	if err != nil {
 		x.add("settings", Skipped, "After the start, `barnabas cluster status` names settings that differ.",
@@ -96,7 +122,7 @@ func (x *examination) fetchBrokersAndDefaults(ctx context.Context, dialer *inter
 	defer cancel()
 	conn, err := x.s.ConnectBroker(ctx, dialer, address)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, asRejection(address, err)
 	}
 	defer func() { _ = conn.Close() }()
 	req := kmsg.NewPtrMetadataRequest()
@@ -104,7 +130,7 @@ func (x *examination) fetchBrokersAndDefaults(ctx context.Context, dialer *inter
 	req.Topics = []kmsg.MetadataRequestTopic{}
 	resp, err := req.RequestWith(ctx, conn)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, asRejection(address, err)
 	}
 	entries, err := drift.Describe(ctx, conn, "")
 	cluster := map[string]string{}
@@ -129,18 +155,23 @@ func (x *examination) fetchPeerSettings(ctx context.Context, dialer *interbroker
 		}
 		asking.Go(func() {
 			var settings drift.Settings
-			conn, err := x.s.ConnectBroker(ctx, dialer, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+			address := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+			conn, err := x.s.ConnectBroker(ctx, dialer, address)
+			err = asRejection(address, err)
 			if err == nil {
 				defer func() { _ = conn.Close() }()
 				settings, err = drift.Ask(ctx, conn, b.NodeID)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if err != nil {
+			switch {
+			case errors.Is(err, errRejected):
+				x.add("brokers", Problem, rejectionAdvice, "%v", err)
+			case err != nil:
 				x.add("settings", Skipped, "", "the settings of broker %d are not known: %v", b.NodeID, err)
-				return
+			default:
+				all[b.NodeID] = settings
 			}
-			all[b.NodeID] = settings
 		})
 	}
 	asking.Wait()

@@ -7,13 +7,17 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/cli/doctor"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 func TestOutageOfIssuerIsAProblemOfTheCluster(t *testing.T) {
@@ -62,7 +66,7 @@ func newBrokersWithFiles(t *testing.T, common ...string) (nodes []*watched, edit
 	return nodes, edit
 }
 
-// The brokers move from certificates at the listener OLD to a password at NEW, by the steps of docs/guides/security.md.
+// The brokers move from certificates at the listener OLD to a password at NEW, by the steps of docs/reference/security.md.
 func TestInterBrokerListenerChangesOnlyInSafeSteps(t *testing.T) {
 	t.Parallel()
 	f := files{t, t.TempDir()}
@@ -136,13 +140,74 @@ func TestInterBrokerListenerChangesOnlyInSafeSteps(t *testing.T) {
 	restart(1, listeners("NEW"), restrict)
 }
 
-func TestListenerAtWhichBrokersProveTheSecretCannotChangeAlone(t *testing.T) {
+// rollWith restarts both brokers with more settings. After each restart, both must lead a partition of orders and follow the other.
+func rollWith(nodes []*watched, edit func(id int, settings ...string), settings ...string) {
+	first := nodes[0]
+	for id := 2; id >= 1; id-- {
+		edit(id, settings...)
+		first.command(0, fmt.Sprint("cluster can-restart --wait 2m ", id))
+		nodes[id-1].restart()
+		first.command(0, "cluster status --brokers 2 --wait 2m --available")
+		first.command(0, "cluster elect --execute")
+		first.command(0, "produce orders one --partition 0")
+		first.command(0, "produce orders two --partition 1")
+	}
+}
+
+func TestBrokersMoveFromTheSecretToALogin(t *testing.T) {
 	t.Parallel()
+	loginAs := func(user string) string {
+		return "listener.name.new.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required " +
+			`username="` + user + `" password="secret" user_node="secret" user_guest="secret";`
+	}
 	nodes, edit := newBrokersWithFiles(t, "listeners=PLAINTEXT://127.0.0.1:0,NEW://127.0.0.1:0{controller}",
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,NEW:PLAINTEXT")
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,NEW:SASL_PLAINTEXT", loginAs("node"), withAuthorizer,
+		"barnabas.acl.dry.run=true", "super.users=User:node", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN")
 	nodes[0].command(0, "topic create orders --partitions 2 --replicas 2")
-	nodes[0].command(0, "produce orders one --partition 0")
-	nodes[0].command(0, "produce orders two --partition 1")
-	edit(1, "inter.broker.listener.name=NEW")
-	nodes[0].command(4, "cluster can-restart 1", "a trial login at listener NEW fails", "broker 2 proves barnabas.cluster.secret")
+	edit(1, "inter.broker.listener.name=NEW", loginAs("guest")) // the dry run does not make it a broker
+	nodes[0].command(0, "cluster status --brokers 2 --wait 2m --available")
+	nodes[0].command(4, "cluster can-restart 1", "or log in as one of its super.users")
+	edit(1, "inter.broker.listener.name=PLAINTEXT", loginAs("node"))
+	rollWith(nodes, edit, "inter.broker.listener.name=NEW")
+
+	// Only the commands of this test have lacked ACLs.
+	if out := nodes[0].command(0, "acl suggest", `"User:ANONYMOUS" at 127.0.0.1`, "acls: []"); strings.Contains(out, "ClusterAction") {
+		t.Errorf("a broker has connected without the secret and without a login:\n%s", out)
+	}
+}
+
+func TestDoctorFailsIfRunningBrokersRejectTheNode(t *testing.T) {
+	t.Parallel()
+	f := files{t, t.TempDir()}
+	stores := func(name string) []string {
+		ca, err := tlsconf.NewDevCA(name, nil)
+		f.must(err)
+		pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: "node", Hosts: []string{"127.0.0.1"}, Server: true, Client: true})
+		f.must(err)
+		return []string{"ssl.keystore.location=" + f.write(name+".key", string(pair.Joined())),
+			"ssl.truststore.location=" + f.write(name+".ca", string(ca.Certificate()))}
+	}
+	const login = "listener.name.brokers.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required " +
+		`username="node" user_node="secret" password=`
+	present, former, address := stores("present"), stores("former"), peers.HoldAddress(t)
+	_, port, _ := strings.Cut(address, ":")
+	common := append([]string{"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,BROKERS:SASL_SSL",
+		"inter.broker.listener.name=BROKERS", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN", login + `"secret";`,
+		"ssl.keystore.type=PEM", "ssl.truststore.type=PEM", "listener.name.brokers.ssl.client.auth=required", "barnabas.admin.listener=",
+		"barnabas.cluster.secret=the secret of the cluster of a test"}, present...)
+	controller := peers.HoldAddress(t)
+	running := newWatched(t)
+	running.options, running.file = nil, f.write("1", strings.Join(append(testkit.QuorumNode(1, "broker,controller", []string{controller}, common...),
+		"log.dirs="+t.TempDir(), "listeners=PLAINTEXT://127.0.0.1:0,BROKERS://"+address+",CONTROLLER://"+controller), "\n"))
+	startWatched(t, running)
+
+	for name, mistakes := range map[string][]string{"nothing": nil, "the authority": former, "the certificate": former[:1], "the password": {login + `"x";`}} {
+		settings := slices.Concat(testkit.QuorumNode(2, "broker", []string{controller}, common...), mistakes,
+			[]string{"log.dirs=" + t.TempDir(), "listeners=BROKERS://127.0.0.2:" + port})
+		report := doctor.Examine(t.Context(), doctor.Options{System: doctor.RealSystem(), Load: config.Options{SecureListeners: true, Overrides: settings}})
+		i := slices.IndexFunc(report.Checks, func(c doctor.Check) bool { return c.Area == "brokers" && c.Status == doctor.Problem })
+		if (i >= 0) != (mistakes != nil) {
+			t.Errorf("%s is wrong, and the checks are %+v", name, report.Checks)
+		}
+	}
 }

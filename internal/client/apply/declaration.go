@@ -31,6 +31,7 @@ type Declaration struct {
 	Users          map[string]Position // the users with a password, and each KafkaUser; the files have all their ACLs
 	InSuperUsers   map[string]bool     // those of them that the files expect in super.users
 	ApplicationIDs []string            // of the ACLs with the preset streams
+	StorageTopics  []string            // of the ACLs with the preset connect
 }
 
 // Position is a line of a file.

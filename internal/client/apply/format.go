@@ -32,19 +32,20 @@ type userEntry struct {
 type aclEntry struct {
 	At               Position `yaml:"-"`
 	Principal        string   `yaml:"principal" required:"true" doc:"Such as User:alice. User:* is every user."`
-	Preset           string   `yaml:"preset,omitempty" enum:"producer|consumer|streams" doc:"Allows what such a client needs. It takes the place of operations."`
+	Preset           string   `yaml:"preset,omitempty" enum:"producer|consumer|streams|connect" doc:"Allows what such a client needs. It takes the place of operations."`                                                                                                              //nolint:lll // a struct tag cannot be split
 	Operations       []string `yaml:"operations,omitempty,flow" min:"1" enum:"All|Read|Write|Create|Delete|Alter|Describe|ClusterAction|DescribeConfigs|AlterConfigs|IdempotentWrite|CreateTokens|DescribeTokens|TwoPhaseCommit" doc:"The operations on each resource of this entry."` //nolint:lll // a struct tag cannot be split
 	Deny             bool     `yaml:"deny,omitempty" doc:"Denies the operations instead of allowing them."`
 	Hosts            []string `yaml:"hosts,omitempty,flow" min:"1" doc:"Addresses or networks of the clients. Default: all."`
 	Literal          bool     `yaml:"literal,omitempty" doc:"A * at the end of a name is part of the name, and does not make it a prefix."`
 	Cluster          bool     `yaml:"cluster,omitempty" doc:"The cluster is a resource of this entry."`
-	Topics           []string `yaml:"topics,omitempty" doc:"Names of topics. shop.* is a prefix, and * is all. For streams: the topics that it reads."`
+	Topics           []string `yaml:"topics,omitempty" doc:"Names of topics. shop.* is a prefix, and * is all. For streams and connect: those that it reads."`
 	Groups           []string `yaml:"groups,omitempty" doc:"Names or prefixes of groups."`
 	TransactionalIDs []string `yaml:"transactionalIds,omitempty" doc:"Names or prefixes of transactional ids."`
 	DelegationTokens []string `yaml:"delegationTokens,omitempty" doc:"Ids of delegation tokens."`
 	Users            []string `yaml:"users,omitempty" doc:"Principals for which delegation tokens are created or described."`
-	ApplicationID    string   `yaml:"applicationId,omitempty" doc:"For streams: its application.id."`
-	OutputTopics     []string `yaml:"outputTopics,omitempty" doc:"For streams: the topics that it writes."`
+	ApplicationID    string   `yaml:"applicationId,omitempty" doc:"For streams: its application.id. For connect: the group.id of the workers."`
+	OutputTopics     []string `yaml:"outputTopics,omitempty" doc:"For streams and connect: the topics that it writes."`
+	StorageTopics    []string `yaml:"storageTopics,omitempty" doc:"For connect: the topics for its configurations, offsets and status."`
 }
 
 type quotaEntry struct {

@@ -21,7 +21,7 @@ func (p *planner) planTopics() {
 	}
 	declared := p.declared.topicNames()
 	for _, name := range slices.Sorted(maps.Keys(p.state.Topics)) {
-		if declared[name] || !p.options.Prune.has(name) || p.declared.isStreamsTopic(name) {
+		if declared[name] || !p.options.Prune.has(name) || p.declared.isApplicationsOwn(name) {
 			continue
 		}
 		c := Change{Action: Delete, Kind: "topic", Name: name, step: deleteTopic, present: p.state.Topics[name]}

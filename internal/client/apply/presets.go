@@ -2,6 +2,7 @@ package apply
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -25,7 +26,7 @@ func (e *aclEntry) resourceLists() []resourceList {
 		{acl.DelegationTokenResource, &e.DelegationTokens}, {acl.UserResource, &e.Users}}
 }
 
-// grants returns what an entry stands for, or why it is wrong. No preset allows the creation of a topic that could be declared.
+// grants returns what an entry stands for, or why it is wrong. A preset allows the creation only of an application's internal topics.
 func (e *aclEntry) grants() (all []grant, problem string) {
 	read, write := []acl.Operation{acl.Read, acl.Describe}, []acl.Operation{acl.Write, acl.Describe}
 	hasOthers := e.Cluster || len(e.DelegationTokens)+len(e.Users) > 0
@@ -34,8 +35,10 @@ func (e *aclEntry) grants() (all []grant, problem string) {
 		return nil, "an ACL needs either preset or operations"
 	case e.Preset != "" && (e.Deny || e.Literal):
 		return nil, "deny and literal need operations, not a preset"
-	case e.Preset != "streams" && (e.ApplicationID != "" || len(e.OutputTopics) > 0):
-		return nil, "applicationId and outputTopics belong to the preset streams"
+	case e.Preset != "streams" && e.Preset != "connect" && (e.ApplicationID != "" || len(e.OutputTopics) > 0):
+		return nil, "applicationId and outputTopics belong to the presets streams and connect"
+	case e.Preset != "connect" && len(e.StorageTopics) > 0:
+		return nil, "storageTopics belongs to the preset connect"
 	}
 	switch e.Preset {
 	case "producer":
@@ -59,6 +62,22 @@ func (e *aclEntry) grants() (all []grant, problem string) {
 			{acl.TopicResource, e.Topics, read}, {acl.TopicResource, e.OutputTopics, write},
 			{acl.TopicResource, own, []acl.Operation{acl.Read, acl.Write, acl.Create, acl.Delete, acl.Describe, acl.DescribeConfigs}},
 			{acl.GroupResource, []string{e.ApplicationID}, read}, {acl.TransactionalIDResource, own, write},
+		}, ""
+	case "connect":
+		hasStar := func(name string) bool { return strings.Contains(name, "*") }
+		if e.ApplicationID == "" || hasStar(e.ApplicationID) || len(e.StorageTopics) < 3 || slices.ContainsFunc(e.StorageTopics, hasStar) {
+			return nil, "the preset connect needs the workers' group.id as applicationId, and their three storageTopics, all without *"
+		}
+		if (len(e.Topics) == 0) != (len(e.Groups) == 0) || len(e.TransactionalIDs) > 0 || hasOthers {
+			return nil, "the preset connect may have outputTopics for sources, and both topics and groups for sinks"
+		}
+		// A worker creates its storage topics, and checks that they are compacted. With exactly-once sources, the leader of the workers
+		// has the first of these transactional ids, and the id of each task begins with the group and a dash.
+		return []grant{
+			{acl.TopicResource, e.StorageTopics, []acl.Operation{acl.Read, acl.Write, acl.Create, acl.Describe, acl.DescribeConfigs}},
+			{acl.TopicResource, e.Topics, read}, {acl.TopicResource, e.OutputTopics, write},
+			{acl.GroupResource, append([]string{e.ApplicationID}, e.Groups...), read},
+			{acl.TransactionalIDResource, []string{"connect-cluster-" + e.ApplicationID, e.ApplicationID + "-*"}, write},
 		}, ""
 	}
 	var operations []acl.Operation
@@ -85,9 +104,10 @@ func (r *reader) addACLEntry(e *aclEntry) {
 	if problem != "" {
 		r.problems.Add(e.At, "%s", problem)
 	}
-	if e.ApplicationID != "" {
+	if e.Preset == "streams" {
 		r.ApplicationIDs = append(r.ApplicationIDs, e.ApplicationID)
 	}
+	r.StorageTopics = append(r.StorageTopics, e.StorageTopics...)
 	b := acl.Binding{Principal: e.Principal, Permission: acl.Allow}
 	if e.Deny {
 		b.Permission = acl.Deny

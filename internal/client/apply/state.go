@@ -135,9 +135,12 @@ func (d *Declaration) topicNames() map[string]bool {
 	return names
 }
 
-// isStreamsTopic reports whether a declared Streams application creates the topic for itself. The names of the topics of a
-// foreign-key join end in -topic.
-func (d *Declaration) isStreamsTopic(name string) bool {
+// isApplicationsOwn reports whether a declared application of Streams or Connect creates the topic for itself. The names of the
+// topics of a foreign-key join end in -topic.
+func (d *Declaration) isApplicationsOwn(name string) bool {
+	if slices.Contains(d.StorageTopics, name) {
+		return true
+	}
 	hasSuffix := func(suffix string) bool { return strings.HasSuffix(name, suffix) }
 	return slices.ContainsFunc([]string{"-changelog", "-repartition", "-topic"}, hasSuffix) &&
 		slices.ContainsFunc(d.ApplicationIDs, func(id string) bool { return strings.HasPrefix(name, id+"-") })

@@ -157,7 +157,7 @@ func Of(static *config.Config, stored Stored) State {
 		var logins Logins
 		if kind != Controller {
 			logins = loginsOf(c, l, kind, stored)
-		} else if b.Metadata.Secret == "" { // with the secret, the listener has none of its own
+		} else if !b.Metadata.RequiresSecret() { // with the secret, the listener has none of its own
 			logins = loginsOf(static, l, kind, Stored{JAASFile: stored.JAASFile})
 		}
 		s.Listeners = append(s.Listeners, Listener{Name: l.Name, Kind: kind, Port: l.Port, IsLocal: l.IsLocal(), Anonymous: access, Logins: logins,

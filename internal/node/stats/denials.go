@@ -49,11 +49,19 @@ func (r *Recorder) RecordDenial(a acl.Action, d acl.Decision, isProducer bool) {
 	if namesOnlyGroup && a.Resource.Type == acl.TopicResource {
 		return
 	}
-	r.denials.add(a, d.DryRun, isProducer, time.Now())
+	now := time.Now()
+	r.denials.add(a, d.DryRun, isProducer, now)
+	if d.DryRun && r.dryRun != nil {
+		r.dryRun.add(a, now)
+	}
+}
+
+func isRecordable(a acl.Action) bool {
+	return len(a.Resource.Name) <= maxNameBytes && len(a.Principal.Type)+len(a.Principal.Name) <= maxNameBytes && utf8.ValidString(a.Resource.Name)
 }
 
 func (t *denialLog) add(a acl.Action, dryRun, isProducer bool, now time.Time) {
-	if len(a.Resource.Name) > maxNameBytes || len(a.Principal.Type)+len(a.Principal.Name) > maxNameBytes || !utf8.ValidString(a.Resource.Name) {
+	if !isRecordable(a) {
 		return
 	}
 	t.mu.Lock()

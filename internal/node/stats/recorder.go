@@ -59,6 +59,7 @@ type Recorder struct {
 	opts    Options
 	history *history
 	denials denialLog
+	dryRun  *dryRunLog // nil outside a dry run
 
 	wanted chan struct{} // closed by EnableHistory
 	begin  sync.Once
@@ -67,7 +68,11 @@ type Recorder struct {
 // New returns a recorder. It records denials immediately, but takes samples only after both Run and EnableHistory have been
 // called.
 func New(o Options) *Recorder {
-	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{})}
+	r := &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{})}
+	if o.Config != nil {
+		r.dryRun = newDryRunLog(o.Config())
+	}
+	return r
 }
 
 // EnableHistory turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first
@@ -86,8 +91,11 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 }
 
-// Register adds the method that serves the console's queries.
-func (r *Recorder) Register(mux *adminapi.Mux) { adminapi.Handle(mux, adminapi.Statistics, r.query) }
+// Register adds the methods that serve the console's queries and `barnabas acl suggest`.
+func (r *Recorder) Register(mux *adminapi.Mux) {
+	adminapi.Handle(mux, adminapi.Statistics, r.query)
+	adminapi.HandlePaged(mux, adminapi.DryRunDenials, r.listDryRunDenials)
+}
 
 // Incidents returns nothing: clients do not depend on the recorder.
 func (r *Recorder) Incidents() []incident.Incident { return nil }
