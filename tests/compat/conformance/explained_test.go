@@ -63,6 +63,10 @@ const hashMap = "Apache takes it out of a hash map, so no client can rely on it:
 // firstBatch explains the rejection of a batch, and that its retry is no duplicate.
 const firstBatch = "a first batch with a sequence above 0 in an empty log: Apache appends it, we append its retry (KAFKA-15591)"
 
+// beyondEnd explains a partition without offsets and without an error; see broker/fetch/withhold.go.
+const beyondEnd = "a position beyond the end, in a Fetch that other partitions complete at once: " +
+	"we reject it in the next Fetch, when the leader has proved that it still leads"
+
 var explanations = []explanation{
 	{script: "sequences: of a topic that was deleted and created", event: 1, path: `.*\.(ErrorCode|BaseOffset)`, ours: "19|-1", why: firstBatch},
 	{script: "sequences: of a topic that was deleted and created", event: 2, path: `.*\.LogAppendTimeMs`, ours: "-1", why: firstBatch},
@@ -277,6 +281,9 @@ var explanations = []explanation{
 		path: ".*LeaderId", why: "which node leads the quorum is chance"},
 	{script: "incrementalalterconfigs: broker keys", path: `Responses\[0\]\.Error(Code|Message)`, theirs: "0|null", ours: `42|"listeners cannot be altered .*"`,
 		why: "listeners are fixed at start. Those of a broker of Apache Kafka that is no controller can be altered"},
+	{inCluster: true, script: "generated: Fetch.*", path: `Responses\[[0-9]+\]\.Partitions\[[0-9]+\]\.ErrorCode`, theirs: "1", ours: "0", why: beyondEnd},
+	{inCluster: true, script: "generated: Fetch.*", asked: `.*LastFetchedEpoch: [0-9].*`, ours: "-1|not there", why: beyondEnd,
+		path: `Responses\[[0-9]+\]\.Partitions\[[0-9]+\]\.(HighWatermark|LastStableOffset|LogStartOffset|DivergingEpoch.*)`},
 	{inCluster: true, script: "unregistercontroller: .*", path: "Error(Code|Message)", why: "which node leads the quorum is chance"},
 	{inCluster: true, script: "(produce: acks 0 .*|connection: .*|sequences: acks 0 .*)", path: `Topics\[0\]\.Partitions\[0\]\.Offset`, theirs: "[0-9]+",
 		why: "ListOffsets right after a produce with acks=0: it counts what all replicas in sync have, which takes each cluster its own time"},
