@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -39,16 +40,25 @@ func (p *Partition) WhenCommittedBySuccessor(a Acknowledgement, done func(error)
 	go check()
 }
 
-// fateOf reports whether the log still has the writer's records, and whether they are committed. Records that require a sync are
-// reported as not kept, because this broker does not learn whether the new leader has synced them.
+// fateOf reports whether the log still has the writer's records, and whether they are committed.
+//
+// If the records need a sync, all that this broker learns from the new leader is its high watermark. With barnabas.durable=on, that
+// rises only over records that all in-sync replicas have synced. With another value it says nothing about disks, so such records are
+// reported as not kept.
 func (p *Partition) fateOf(a Acknowledgement) (isKept, isCommitted bool) {
 	l, role, err := p.Replica(-1)
-	if err != nil || role.Mirror.IsReadOnly() || p.manager.ctx.Err() != nil || p.mustSyncBeforeAck(l, a) {
+	if err != nil || role.Mirror.IsReadOnly() || p.manager.ctx.Err() != nil {
 		return false, false
 	}
+	needsSync := p.mustSyncBeforeAck(l, a)
+	if needsSync && l.Config().Durable != log.DurableOn {
+		return false, false
+	}
+	// The other brokers may have another value in their files. So the records must be on this disk too, as for a leader.
+	isSynced := !needsSync || l.DurableOffset() >= a.Offset
 	// Read the high watermark first, because a record below it no longer changes. In the opposite order, the records could be
 	// truncated and replaced between the two reads, and we would report the commit of other records.
 	isCommitted = l.HighWatermark() >= a.Offset
 	isKept = l.LogEndOffset() >= a.Offset && l.EpochForOffset(a.Offset-1) == a.LeaderEpoch
-	return isKept, isKept && isCommitted
+	return isKept, isKept && isCommitted && isSynced
 }

@@ -42,3 +42,22 @@ func TestFormerLeaderAcknowledgesOnlyWhatItsSuccessorCommits(t *testing.T) {
 		}
 	}
 }
+
+// A producer that is not idempotent would store a rejected record twice, so the default must not rule the wait out.
+func TestFormerLeaderAcknowledgesOnlyWhatItsSuccessorHasSynced(t *testing.T) {
+	for durable, want := range map[log.Durability]error{log.DurableOn: nil, log.DurableOff: protocol.ErrNotLeaderOrFollower} {
+		m, settings := testManager(t, 1), durableSettings(durable)
+		m.Apply([]Command{command(1, 1, 5, 0, 1, 2, 3)}, settings)
+		p := m.Get(testTopic.Topic, 0)
+		appendTo(t, p, "copied")
+		m.Apply([]Command{command(2, 1, 6, 1, 1, 2, 3)}, settings)
+		if _, err := p.appendFromLeader(6, nil, 1, 0); err != nil {
+			t.Fatal(err)
+		}
+		result := make(chan error)
+		p.WhenCommittedBySuccessor(Acknowledgement{LeaderEpoch: 5, Offset: 1, Synced: true}, func(err error) { result <- err })
+		if got := <-result; got != want {
+			t.Errorf("with %v: %v, want %v", durable, got, want)
+		}
+	}
+}
