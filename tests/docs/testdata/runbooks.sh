@@ -35,6 +35,9 @@ start_applications() {
 	printf '%s\n' group.id=workers config.storage.topic=connect-configs offset.storage.topic=connect-offsets status.storage.topic=connect-status \
 		{key,value}.converter=org.apache.kafka.connect.storage.StringConverter exactly.once.source.support=enabled \
 		listeners=http://kafka-9:8083 plugin.discovery=service_load >> connect.properties
+	# A worker that reaches no coordinator for three seconds, as in any restart on a busy machine, stops its tasks. By default they
+	# then wait five minutes for a worker.
+	echo scheduled.rebalance.max.delay.ms=5000 >> connect.properties
 	launch connect java $JVM -cp "$CONNECT_CLASSES" org.apache.kafka.connect.cli.ConnectDistributed connect.properties
 	launch java java $JVM -cp "$STREAMS_CLASSES" ShippingAndBilling
 	launch shop python3 "$TESTDATA/shop.py" shop.properties
