@@ -10,7 +10,7 @@ import (
 
 // Package encoding/json is the reference for the meaning and the encoding of a text.
 func FuzzParse(f *testing.F) {
-	for _, text := range []string{``, ` 1.5e3 `, `{"a":[true,null,{}],"b\"":"\\"}`, `[1,]`,
+	for _, text := range []string{``, ` 1.5e3 `, `{"a":[true,null,{}],"b\"":"\\"}`, `[1,]`, `{"a":{"x":1},"b":2,"a":[3]}`,
 		`"\u0000\b\f\n\r\t<é\u2028\ufffd\ud83d\ude00\ud800x` + "\xff\x7f\"", `[] []`} {
 		f.Add(text)
 	}

@@ -74,8 +74,9 @@ func (p *DataParser) parse(data []byte) (Value, error) {
 		return Value{}, err
 	}
 	p.sizes, p.items, p.keys = r.sizes, slices.Grow(p.items[:0], values), slices.Grow(p.keys[:0], values)
+	clear(p.items[:values])
 	r.items, r.keys = p.items, p.keys
-	return r.value()
+	return r.root()
 }
 
 var withDuplicates = jsontext.AllowDuplicateNames(true)
@@ -123,15 +124,15 @@ func (r *reader) read(data []byte) (Value, error) {
 	if _, err := r.countItems(); err != nil {
 		return Value{}, err
 	}
-	return r.value()
+	return r.root()
 }
 
 // countItems fills r.sizes, so that each slice is allocated once, and only after the limits were checked. It returns the number of values.
 func (r *reader) countItems() (int, error) {
 	var stack [16]int
 	open, values := stack[:0], 1 // open has indexes into r.sizes
-	for i := 0; i < len(r.text); i++ {
-		c := r.text[i]
+	for text, i := r.text, 0; i < len(text); i++ {
+		c := text[i]
 		switch {
 		case c <= ' ':
 			continue
@@ -149,7 +150,7 @@ func (r *reader) countItems() (int, error) {
 		}
 		switch c {
 		case '"':
-			i = endOfString(r.text, i) - 1
+			i = endOfString(text, i) - 1
 		case '[', '{':
 			open, r.sizes = append(open, len(r.sizes)), append(r.sizes, 0)
 		}
@@ -179,21 +180,29 @@ func endOfString(text string, start int) int {
 
 // peekToken skips white space and separators, and returns the byte after them.
 func (r *reader) peekToken() byte {
-	for ; ; r.pos++ {
-		if c := r.text[r.pos]; c > ' ' && c != ',' && c != ':' {
-			return c
-		}
+	text, pos := r.text, r.pos
+	for text[pos] <= ' ' || text[pos] == ',' || text[pos] == ':' {
+		pos++
 	}
+	r.pos = pos
+	return text[pos]
 }
 
-func (r *reader) value() (v Value, err error) {
+func (r *reader) root() (v Value, err error) {
+	err = r.value(&v)
+	return v, err
+}
+
+// value reads into a zero Value. A Value is large, so each is read in the place where it stays.
+func (r *reader) value(v *Value) error {
 	switch r.peekToken() {
 	case '[':
-		return r.readContainer(Array)
+		return r.readContainer(v, Array)
 	case '{':
-		return r.readContainer(Object)
+		return r.readContainer(v, Object)
 	case '"':
-		return Value{Kind: Text, Text: r.readString()}, nil
+		v.Kind, v.Text = Text, r.readString()
+		return nil
 	case 'n':
 		v.Kind = Null
 	case 't', 'f':
@@ -201,12 +210,12 @@ func (r *reader) value() (v Value, err error) {
 	default:
 		v.Kind = Number
 	}
-	start := r.pos
-	for r.pos < len(r.text) && r.text[r.pos] > ' ' && r.text[r.pos] != ',' && r.text[r.pos] != ']' && r.text[r.pos] != '}' {
-		r.pos++
+	rest, size := r.text[r.pos:], 0
+	for size < len(rest) && rest[size] > ' ' && rest[size] != ',' && rest[size] != ']' && rest[size] != '}' {
+		size++
 	}
-	v.Text = r.text[start:r.pos]
-	return v, nil
+	v.Text, r.pos = rest[:size], r.pos+size
+	return nil
 }
 
 // readString reads a JSON string. Invalid characters become U+FFFD.
@@ -220,35 +229,42 @@ func (r *reader) readString() string {
 	return string(text)
 }
 
-func (r *reader) readContainer(kind Kind) (Value, error) {
+func (r *reader) readContainer(v *Value, kind Kind) error {
 	size := int(r.sizes[0])
 	r.sizes = r.sizes[1:]
-	v := Value{Kind: kind, Items: take(&r.items, size)}
+	v.Kind, v.Items = kind, take(&r.items, size)
 	if kind == Object {
-		if err := r.makeKeys(&v, size); err != nil {
-			return v, err
+		if err := r.makeKeys(v, size); err != nil {
+			return err
 		}
 	}
 	r.pos++
 	for range size {
-		var key string
-		r.peekToken()
+		var item *Value
 		if kind == Object {
-			key = r.readString()
+			r.peekToken()
+			key := r.readString()
+			item = v.Get(key)
+			switch {
+			case item == nil:
+				v.addKey(key)
+			case r.budget == nil:
+				return fmt.Errorf("%.100q appears twice", key)
+			default:
+				*item = Value{}
+			}
 		}
-		item, err := r.value()
-		if err != nil {
-			return v, err
+		if item == nil {
+			v.Items = v.Items[:len(v.Items)+1]
+			item = &v.Items[len(v.Items)-1]
 		}
-		if kind == Array {
-			v.Items = append(v.Items, item)
-		} else if isNew := v.set(key, item); !isNew && r.budget == nil {
-			return v, fmt.Errorf("%.100q appears twice", key)
+		if err := r.value(item); err != nil {
+			return err
 		}
 	}
 	r.peekToken()
 	r.pos++
-	return v, nil
+	return nil
 }
 
 // makeKeys allocates the keys of an object with size members, and their index if the object is large.
@@ -263,17 +279,11 @@ func (r *reader) makeKeys(v *Value, size int) error {
 	return r.spend(size * keyBytes)
 }
 
-// set adds a member to an object, or replaces its value.
-func (v *Value) set(key string, item Value) (isNew bool) {
-	if earlier := v.Get(key); earlier != nil {
-		*earlier = item
-		return false
-	}
+func (v *Value) addKey(key string) {
 	if v.places != nil {
 		v.places[key] = len(v.Keys)
 	}
-	v.Keys, v.Items = append(v.Keys, key), append(v.Items, item)
-	return true
+	v.Keys = append(v.Keys, key)
 }
 
 // WithoutComments returns the text with a space in place of each comment in Java's syntax. A comment without an end stays, so
