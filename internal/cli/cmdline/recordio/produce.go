@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -21,6 +22,9 @@ import (
 
 // unknownTopicRetries is how often a producer asks again for a topic that the broker may be creating.
 const unknownTopicRetries = 20
+
+// maxBufferedBytes limits the records that wait for a slow broker. The library limits only their number, to 50,000 of any size.
+const maxBufferedBytes = 16 << 20
 
 // ProduceOptions configures a producer that turns input lines into records. The flags of `produce` set the fields.
 type ProduceOptions struct {
@@ -108,7 +112,11 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 	if o.ParseLine == nil {
 		opts = append(opts, kgo.RecordPartitioner(partitioner{byKey: o.Partitioner}))
 	}
-	cl, err := e.Connect(opts...)
+	batching := opts
+	if o.ParseLine == nil { // Kafka's tools have buffer.memory
+		batching = append(slices.Clone(opts), kgo.MaxBufferedBytes(maxBufferedBytes))
+	}
+	cl, err := e.Connect(batching...)
 	if err != nil {
 		return 0, err
 	}
