@@ -12,8 +12,8 @@ import (
 	schemadoc "github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
-// parallelRequests is how many requests an export has at the registry. One after the other, each would cost a round trip. A broker serves
-// 32 requests of a user at a time.
+// parallelRequests is how many reads a plan or an export has at the registry. One after the other, each would cost a round trip. A broker
+// serves 32 requests of a user at a time.
 const parallelRequests = 16
 
 // exportedSubject is what an export reads of a subject.

@@ -93,35 +93,50 @@ func (c *Cluster) readDeclaredSchemas(ctx context.Context, d *Declaration, s *St
 			s.Levels[l.Subject] = level
 		}
 	}
-	last := map[string]int{} // by subject
+	last, lookups := map[string]*Schema{}, make([]*schemaLookup, len(d.Schemas))
 	for i := range d.Schemas {
-		last[d.Schemas[i].Subject] = i
+		last[d.Schemas[i].Subject], lookups[i] = &d.Schemas[i], &schemaLookup{declared: &d.Schemas[i]}
 	}
-	for i := range d.Schemas {
-		declared := &d.Schemas[i]
-		found, err := askRegistry(ctx, c, func(ctx context.Context) (sr.SubjectSchema, error) {
-			return c.Registry.LookupSchema(ctx, declared.Subject, declared.Schema)
-		})
-		// A schema is invalid while one that it refers to is missing. Validate distinguishes that from a wrong schema.
-		if err != nil && !hasStatus(err, http.StatusNotFound) && !hasStatus(err, http.StatusUnprocessableEntity) {
-			return Problem{declared.At, fmt.Sprintf("cannot look up the schema in subject %s: %v", declared.Subject, err)}
-		}
-		s.Registered[declared] = err == nil
-		if _, err := askRegistry(ctx, c, func(ctx context.Context) (any, error) {
-			return nil, ops.CheckSubject(ctx, c.Registry, declared.Subject)
-		}); err != nil {
-			return Problem{declared.At, err.Error()}
-		}
-		if err != nil || last[declared.Subject] != i {
-			continue
-		}
-		is, err := askRegistry(ctx, c, func(ctx context.Context) (bool, error) {
-			return ops.IsLatestSchema(ctx, c.Registry, declared.Subject, found.Version)
-		})
-		if err != nil {
-			return Problem{declared.At, fmt.Sprintf("cannot read the latest version of subject %s: %v", declared.Subject, err)}
-		}
-		s.Superseded[declared] = !is
+	err := inParallel(ctx, lookups, func(ctx context.Context, l *schemaLookup) error {
+		return c.lookUp(ctx, l, last[l.declared.Subject] == l.declared)
+	})
+	for _, l := range lookups {
+		s.Registered[l.declared], s.Superseded[l.declared] = l.isRegistered, l.isSuperseded
 	}
+	return err
+}
+
+// schemaLookup is what the registry knows of a declared schema; see [State].
+type schemaLookup struct {
+	declared                   *Schema
+	isRegistered, isSuperseded bool
+}
+
+// lookUp fills in l. isLast says that the files have no later version of the subject.
+func (c *Cluster) lookUp(ctx context.Context, l *schemaLookup, isLast bool) error {
+	declared := l.declared
+	found, err := askRegistry(ctx, c, func(ctx context.Context) (sr.SubjectSchema, error) {
+		return c.Registry.LookupSchema(ctx, declared.Subject, declared.Schema)
+	})
+	// A schema is invalid while one that it refers to is missing. Validate distinguishes that from a wrong schema.
+	if err != nil && !hasStatus(err, http.StatusNotFound) && !hasStatus(err, http.StatusUnprocessableEntity) {
+		return Problem{declared.At, fmt.Sprintf("cannot look up the schema in subject %s: %v", declared.Subject, err)}
+	}
+	l.isRegistered = err == nil
+	if _, err := askRegistry(ctx, c, func(ctx context.Context) (any, error) {
+		return nil, ops.CheckSubject(ctx, c.Registry, declared.Subject)
+	}); err != nil {
+		return Problem{declared.At, err.Error()}
+	}
+	if !l.isRegistered || !isLast {
+		return nil
+	}
+	isLatest, err := askRegistry(ctx, c, func(ctx context.Context) (bool, error) {
+		return ops.IsLatestSchema(ctx, c.Registry, declared.Subject, found.Version)
+	})
+	if err != nil {
+		return Problem{declared.At, fmt.Sprintf("cannot read the latest version of subject %s: %v", declared.Subject, err)}
+	}
+	l.isSuperseded = !isLatest
 	return nil
 }
