@@ -59,6 +59,14 @@ func isInGoalOfOther(name string) bool {
 	return slices.ContainsFunc(goals, func(g goal) bool { return g.divisor == name+ofOther })
 }
 
+// ratio returns - for a divisor of zero. Linux counts the CPU time of a broker in steps of 10 ms.
+func ratio(a, b time.Duration) string {
+	if b == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.2f", a.Seconds()/b.Seconds())
+}
+
 // print writes the table of a part. usual may be nil.
 func (r results) print(o options, p part, usual results) {
 	fmt.Printf("\n%s: %d records of the shape %s", p.name, max(1, o.records*p.scale/p.shape.weight), p.shape.name)
@@ -75,8 +83,8 @@ func (r results) print(o options, p part, usual results) {
 				continue
 			}
 			growth := ""
-			if base, _ := usual.median(name); p.scale > 1 && base.cpu() > 0 {
-				growth = fmt.Sprintf("%.1f", c.cpu().Seconds()/base.cpu().Seconds())
+			if base, _ := usual.median(name); p.scale > 1 {
+				growth = ratio(c.cpu(), base.cpu())
 			}
 			fmt.Fprintf(w, "%s\t%.3f\t%.2f\t%.2f\t%d\t%s\n", name, c.wall.Seconds(), c.command.Seconds(), c.brokers.Seconds(), c.memory>>20, growth)
 		}
@@ -89,7 +97,7 @@ func (r results) print(o options, p part, usual results) {
 		a, hasA := r.median(g.name)
 		b, hasB := r.median(g.divisor)
 		if hasA && hasB {
-			fmt.Fprintf(w, "%s\t%s\t%.2f\t%g\t%.2f\n", g.name, g.divisor, a.wall.Seconds()/b.wall.Seconds(), g.most, a.cpu().Seconds()/b.cpu().Seconds())
+			fmt.Fprintf(w, "%s\t%s\t%s\t%g\t%s\n", g.name, g.divisor, ratio(a.wall, b.wall), g.most, ratio(a.cpu(), b.cpu()))
 		}
 	}
 }
