@@ -63,7 +63,6 @@ func TestSecretsCompare(t *testing.T) {
 // other comparisons of bytes are listed here.
 func TestSecretsAreComparedInConstantTime(t *testing.T) {
 	public := map[string]int{ // comparisons of public data, by file
-		"principal.go":        1, // the names of groups
 		"kerberos/accept.go":  2, // names, addresses
 		"kerberos/crypt.go":   1, // the header inside a token that has been decrypted
 		"kerberos/keys.go":    1, // names
