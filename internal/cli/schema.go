@@ -13,13 +13,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sr"
 )
 
 func schemaCommand() *command {
@@ -278,7 +280,10 @@ func (e *env) registryClient(url string) (*sr.Client, error) {
 			return nil, err
 		}
 	}
-	transport := &http.Transport{TLSClientConfig: cmp.Or(c.TLS, &tls.Config{}), Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 16}
+	// A broker takes only a few hundred HTTP connections from one host, and keeps an idle one for minutes. Without IdleConnTimeout,
+	// commands that run for long, or many in one process, would hold them all, and the next command would be turned away.
+	transport := &http.Transport{TLSClientConfig: cmp.Or(c.TLS, &tls.Config{}), Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 16,
+		IdleConnTimeout: time.Second}
 	opts := []sr.ClientOpt{sr.URLs(urls...), sr.UserAgent("barnabas"), sr.HTTPClient(&http.Client{Transport: c.HostRule.Apply(transport), Timeout: e.Timeout})}
 	if c.User != "" {
 		opts = append(opts, sr.BasicAuth(c.User, c.Password))
