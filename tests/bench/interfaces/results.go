@@ -83,7 +83,8 @@ func (r results) print(o options, p part, usual results) {
 				continue
 			}
 			growth := ""
-			if base, _ := usual.median(name); p.scale > 1 {
+			if p.scale > 1 {
+				base, _ := usual.median(name)
 				growth = ratio(c.cpu(), base.cpu())
 			}
 			fmt.Fprintf(w, "%s\t%.3f\t%.2f\t%.2f\t%d\t%s\n", name, c.wall.Seconds(), c.command.Seconds(), c.brokers.Seconds(), c.memory>>20, growth)

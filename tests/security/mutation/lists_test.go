@@ -36,12 +36,13 @@ var otherChecks = []otherCheck{
 	{"internal/adminapi/mux.go", ".IsConsole", "Allows"},
 
 	// Only a node may act as a node, or for another client.
-	{"broker/request/authorize.go", "r.Session.Principal == NodePrincipal", "Allows"},
-	{"broker/request/authorize.go", `r.Session.TokenID == ""`, "Allows"},
-	{"broker/request/authorize.go", "op == acl.ClusterAction", "Denies"},
+	{"broker/request/authorize.go", "s.Principal == NodePrincipal", "Allows"},
+	{"broker/request/authorize.go", `s.TokenID == ""`, "Allows"},
+	{"broker/request/authorize.go", "op != acl.ClusterAction", "Allows"},
+	{"broker/request/authorize.go", "s.Authenticated", "Allows"},
 	{"broker/handle_envelope.go", `r.Session.TokenID != ""`, "Denies"},
 	{"broker/handle_envelope.go", ".IsRepresented", "Denies"},
-	{"broker/handle_envelope.go", "r.Session.Listener.Name() != l.Name", "Denies"},
+	{"broker/handle_envelope.go", "r.Session.Listener.Name() == l.Name", "Allows"},
 	{"broker/handle_envelope.go", "who.Principal.Type == request.NodePrincipal.Type", "Denies"},
 	{"broker/network/upgrade.go", ".IsRepresented", "Denies"},
 
