@@ -35,7 +35,7 @@ func (c *Conn) beginAuthentication() error {
 	tlsConfig, gate := a.TLS(), a.Gate()
 	overTLS := tlsConfig != nil
 	// If the listener allows both TLS and plaintext, the client's first byte decides.
-	if overTLS && c.tcp != nil && a.PlaintextAllowed() {
+	if overTLS && a.PlaintextAllowed() {
 		var err error
 		if overTLS, err = c.beginsWithTLS(); err != nil {
 			return err // the client sent nothing, so this is not a failed authentication
@@ -110,9 +110,9 @@ func (c *Conn) tryCertificateBeforeSASL(state tls.ConnectionState, gate *auth.Ga
 // beginsWithTLS reports whether the first byte is 22, which starts a TLS handshake, without consuming the byte. A Kafka
 // request cannot be mistaken for one: if its size field began with 22, it would be larger than 350 MB.
 func (c *Conn) beginsWithTLS() (bool, error) {
-	_ = c.tcp.SetReadDeadline(time.Now().Add(time.Duration(c.server.authTimeout.Load())))
+	_ = c.net.SetReadDeadline(time.Now().Add(time.Duration(c.server.authTimeout.Load())))
 	first, err := c.peek()
-	_ = c.tcp.SetReadDeadline(time.Time{})
+	_ = c.net.SetReadDeadline(time.Time{})
 	return first == 22, err
 }
 

@@ -55,6 +55,9 @@ func setBacklog(l *net.TCPListener, backlog int) {
 
 // peek waits for the first byte of a connection and returns it, but leaves it in the socket.
 func (c *Conn) peek() (byte, error) {
+	if c.raw == nil { // the network of a simulation has no sockets
+		return c.peekByReading()
+	}
 	var first [1]byte
 	var n int
 	var failed error

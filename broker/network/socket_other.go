@@ -31,32 +31,7 @@ func listenConfig(*ListenerOptions) *net.ListenConfig {
 func setBacklog(*net.TCPListener, int) {}
 
 // peek waits for the first byte of a connection and returns it. The next read returns it again.
-func (c *Conn) peek() (byte, error) {
-	first := make([]byte, 1)
-	if n, err := c.net.Read(first); n == 0 {
-		return 0, err
-	}
-	c.mu.Lock()
-	c.net = &peekedConn{Conn: c.net, peeked: first}
-	c.mu.Unlock()
-	return first[0], nil
-}
-
-// peekedConn is a connection of which some bytes have been read ahead.
-type peekedConn struct {
-	net.Conn
-	peeked []byte
-}
-
-// Read returns the bytes that were read ahead, then new ones.
-func (p *peekedConn) Read(b []byte) (int, error) {
-	if len(p.peeked) > 0 {
-		n := copy(b, p.peeked)
-		p.peeked = p.peeked[n:]
-		return n, nil
-	}
-	return p.Conn.Read(b)
-}
+func (c *Conn) peek() (byte, error) { return c.peekByReading() }
 
 // discardArrived reads and drops the bytes that have arrived, and waits a millisecond for more. The argument is how many
 // bytes the client may still send, and the first result is what remains of that allowance. The second result is true if the

@@ -180,7 +180,7 @@ func (m *machine) settings() []string {
 	return all
 }
 
-// clientPort is that of clients without a login. A cluster secret closes the brokers' own listener to them.
+// clientPort is that of clients without a login. With a cluster secret, they have a listener of their own.
 func (s *shape) clientPort() uint16 {
 	if s.Secret {
 		return outsidePort
