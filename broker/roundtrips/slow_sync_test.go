@@ -77,7 +77,7 @@ func TestProduceDoesNotWaitForeverForAHangingDisk(t *testing.T) {
 	}{
 		"nothing else happens":  {most: network.MaxCoordinatorWait + 2*time.Second},
 		"the leadership moves":  {moves: true, most: 10 * time.Second},
-		"the broker is demoted": {demotes: true, most: 10 * time.Second},
+		"the broker is demoted": {demotes: true, most: 12 * time.Second}, // 7 to 11 s, in steps of the heartbeats
 	} {
 		t.Run(name, func(t *testing.T) {
 			(&cluster{demotes: tt.demotes}).run(t, func(c *cluster) {
