@@ -284,6 +284,8 @@ var explanations = []explanation{
 	{inCluster: true, script: "generated: Fetch.*", path: `Responses\[[0-9]+\]\.Partitions\[[0-9]+\]\.ErrorCode`, theirs: "1", ours: "0", why: beyondEnd},
 	{inCluster: true, script: "generated: Fetch.*", asked: `.*LastFetchedEpoch: [0-9].*`, ours: "-1|not there", why: beyondEnd,
 		path: `Responses\[[0-9]+\]\.Partitions\[[0-9]+\]\.(HighWatermark|LastStableOffset|LogStartOffset|DivergingEpoch.*)`},
+	{inCluster: true, script: "generated: Fetch.*", asked: `.*IsolationLevel: 1,.*`, theirs: "null", ours: `\[\]`, why: beyondEnd,
+		path: `Responses\[[0-9]+\]\.Partitions\[[0-9]+\]\.AbortedTransactions`},
 	{inCluster: true, script: "unregistercontroller: .*", path: "Error(Code|Message)", why: "which node leads the quorum is chance"},
 	{inCluster: true, script: "(produce: acks 0 .*|connection: .*|sequences: acks 0 .*)", path: `Topics\[0\]\.Partitions\[0\]\.Offset`, theirs: "[0-9]+",
 		why: "ListOffsets right after a produce with acks=0: it counts what all replicas in sync have, which takes each cluster its own time"},
