@@ -182,6 +182,8 @@ func TestGroupsContinueAfterAnUndelete(t *testing.T) {
 		restart := func() {
 			for _, b := range brokers {
 				b.Restart()
+				// Until the broker is in sync again, the next restart would leave too few replicas for a change of offsets.
+				o.run(0, "cluster", "status", "--wait", "1m")
 			}
 		}
 		setOffsets := func(offset string) {
