@@ -28,21 +28,25 @@ cluster: build ## three brokers on this machine, until interrupted
 PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 TEST     := -vet=off -count=1 -p $(PARALLEL)
 
+# With RERUN=true, as in CI, a few failed tests run once more. Under the race detector they always do.
+GO_TEST := $(if $(filter true,$(RERUN)),$(CURDIR)/tests/rerun.sh,$(GO) test)
+test: $(if $(filter true,$(RERUN)),bin/gotestsum)
+
 # Only this tier uses Go's test cache. The other tiers depend on programs that the cache does not see. So do the tests of the module
 # testbroker: the program's sources are outside that module.
 test: ## tier 1: needs only Go, and no root; skips unchanged packages, unless TEST_FLAGS=-count=1
 	@mkdir -p bin # a test that created it would change the root folder, and so discard the results of others
-	$(GO) test -vet=off -p $(PARALLEL) $(TEST_FLAGS) ./...
-	$(GO) -C testbroker test $(TEST) $(TEST_FLAGS) ./...
+	$(GO_TEST) -vet=off -p $(PARALLEL) $(TEST_FLAGS) ./...
+	cd testbroker && $(GO_TEST) $(TEST) $(TEST_FLAGS) ./...
 
 # The tests in ALONE measure latencies. Those of deploy mostly wait, so the chart's run beside them.
 ALONE := tests/faults/robustness
 
 test-peers: tools test-race ## tier 2: with Java, Python, Kerberos, ZooKeeper, images; needs root or sudo
-	tests/tier.sh run peers $(addprefix :!,$(ALONE) $(RACE_FOLDERS) deploy) -- $(GO) test $(TEST) -tags peers -timeout 1h
-	$(GO) -C deploy/helm test $(TEST) -tags peers -timeout 30m ./... & helm=$$!; \
-		$(GO) -C deploy test $(TEST) -tags peers -timeout 30m ./...; status=$$?; wait $$helm && exit $$status
-	$(GO) test $(TEST) -tags peers ./$(ALONE)
+	tests/tier.sh run peers $(addprefix :!,$(ALONE) $(RACE_FOLDERS) deploy) -- $(GO_TEST) $(TEST) -tags peers -timeout 1h
+	(cd deploy/helm && $(GO_TEST) $(TEST) -tags peers -timeout 30m ./...) & helm=$$!; \
+		cd deploy && $(GO_TEST) $(TEST) -tags peers -timeout 30m ./...; status=$$?; wait $$helm && exit $$status
+	$(GO_TEST) $(TEST) -tags peers ./$(ALONE)
 
 # hashicorp/raft 1.7.3 has a data race when the address of a peer changes: updateLastAppended reads the peer's id without the lock under which
 # startStopReplication replaces the peer. The old and the new id are equal, so it does no harm. The detector skips that package.
@@ -58,13 +62,9 @@ RACE     += '-exec=env -u GOEXPERIMENT'
 RACE_FOLDERS  := acl auth broker log metadata protocol replication zkstore internal/node/mirror internal/node/tiering
 RACE_PACKAGES := $(RACE_FOLDERS:%=./%/...)
 
-# Up to three failed tests run once more, and are listed as flaky if they pass then. A data race always fails.
-RERUN := bin/gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 \
-	--rerun-fails-abort-on-data-race --rerun-fails-run-root-test
-
 # With -short, the tests of random histories take smaller samples than in make test. With the tag invariants, no panic of a decoder is recovered.
 test-race: tools bin/gotestsum ## the part of tier 2 with the race detector; RACE_PACKAGES=./... for all
-	$(RACE_ENV) $(RERUN) --packages '$(RACE_PACKAGES)' -- $(TEST) $(RACE) -tags peers,invariants -short -timeout 1h
+	$(RACE_ENV) tests/rerun.sh $(TEST) $(RACE) -tags peers,invariants -short -timeout 1h $(RACE_PACKAGES)
 
 test-long: tools ## tier 3: takes days; ONLY=PATH selects files or folders
 	tests/tier.sh run long $(ONLY) -- $(GO) test -vet=off -count=1 -p 1 -v -tags peers,long -timeout 0

@@ -29,7 +29,7 @@ func TestWorkflowsPassActionlint(t *testing.T) {
 	if out, err := inRoot(actionlint, append([]string{"-shellcheck", shellcheck}, filesInRoot(t, ".github/workflows/*.yml")...)...); err != nil {
 		t.Errorf("actionlint: %v\n%s", err, out)
 	}
-	if out, err := inRoot(shellcheck, append(filesInRoot(t, ".github/*.sh"), ".ci/run")...); err != nil {
+	if out, err := inRoot(shellcheck, append(filesInRoot(t, ".github/*.sh"), ".ci/run", "tests/rerun.sh")...); err != nil {
 		t.Errorf("shellcheck: %v\n%s", err, out)
 	}
 }
