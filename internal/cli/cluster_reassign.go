@@ -189,6 +189,9 @@ func readReassignment(name string, stdin io.Reader) ([]ops.Move, error) {
 	if err == nil {
 		err = cmdline.DecodeJSON(content, &plan)
 	}
+	if err == nil {
+		err = planning.CheckReassignmentFields(content)
+	}
 	if err == nil && plan.Version != 1 {
 		err = fmt.Errorf("its version is %d, not 1", plan.Version)
 	}

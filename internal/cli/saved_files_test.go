@@ -38,6 +38,7 @@ func TestProduceReadsLinesAsPeopleSaveThem(t *testing.T) {
 		"utf-16":       {inUTF16("bär:1\r\nbob:-\r\n"), "-K : --null -", "[bär][1]1 [bob][]-1 "},
 		"blank":        {"alice:1\n \n\r\nbob:2\n\n", "-K :", "[alice][1]1 [bob][2]1 "},
 		"empty-value":  {"a\r\r\n\r\n\xe4\rb\r", "", "[][a\r]2 [][]0 [][\xe4\rb\r]4 "},
+		"binary":       {"\r\x01\x02\r", "", "[][\r\x01\x02\r]4 "},
 		"blank-json":   {"\xef\xbb\xbf{\"value\":\"a\"}\r\n\r\n", "--json", "[][a]1 "},
 		"blank-schema": {"{\"id\":1}\n\n{\"id\":2.0}\n", "--value-schema order", `[][{"id":1}]8 [][{"id":2}]8 `},
 	} {
@@ -60,6 +61,9 @@ func TestFileWithABadLineWritesNothing(t *testing.T) {
 		"latin-1":      {"{\"key\":\"a\"}\n{\"key\":\"B\xe4r\"}\n", "--json", "line 2: key: it is not UTF-8"},
 		"latin-1-avro": {"{\"id\":1}\n{\"id\":\"\xe4\"}\n", "--value-schema order", "not UTF-8"},
 		"large":        {"a\n" + strings.Repeat("x", 3<<20), "", "line 2: it is too large"},
+		"cr":           {"alice:1\rb\x8ar:\r", "-K : -Z", "CR alone"},
+		"cr-json":      {"{}\r{}", "--json", "CR alone"},
+		"cr-large":     {strings.Repeat("a\r", 1<<20), "", "CR alone"},
 		"compacted":    {"a:1\n:2\n", "-K : -Z", "line 2: it has no key"},
 	} {
 		t.Run(topic, func(t *testing.T) {
@@ -102,6 +106,8 @@ func TestNamedFilesAreDecodedAndLimited(t *testing.T) {
 			}
 		})
 	}
+	unnumbered := writeTemporary(t, "plan.json", `{"version":1,"partitions":[{"topic":"t","replicas":[1]}]}`)
+	o.expect("entry 1 lacks", o.run(1, "cluster", "reassign", "--from-file", unnumbered))
 	o.expect("not UTF-8", o.run(1, "schema", "register", "latin", writeTemporary(t, "a.avsc", "{\"type\":\"int\",\"doc\":\"\xe4\"}")))
 }
 

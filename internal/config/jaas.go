@@ -299,7 +299,7 @@ func (l *jaasLexer) skipBlanks() {
 			l.pos += end + 4
 		case rest[0] == '/':
 			// A single slash also begins a comment, which ends with the line.
-			end := strings.IndexByte(rest, '\n')
+			end := strings.IndexAny(rest, "\r\n")
 			if end < 0 {
 				end = len(rest)
 			}

@@ -164,3 +164,10 @@ func FuzzParseJAAS(f *testing.F) {
 		}
 	})
 }
+
+func TestJAASCommentEndsWithCR(t *testing.T) {
+	file, err := ParseJAASFile([]byte("A { a.M required; };\r// More.\rB { b.M required; };\r"), nil)
+	if err != nil || len(file) != 2 {
+		t.Errorf("got %v and %v", file, err)
+	}
+}

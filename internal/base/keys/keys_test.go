@@ -103,3 +103,12 @@ func TestBadSourceIsRejectedWithoutItsText(t *testing.T) {
 		}
 	}
 }
+
+func TestCommentOfAKeyEndsWithAnyLineEnd(t *testing.T) {
+	text := string(New().line()) + string(New().line())
+	for _, end := range []string{"\r\n", "\r"} {
+		if ring, err := parseRing([]byte(strings.ReplaceAll(text, "\n", end))); len(ring) != 2 {
+			t.Errorf("%q: %d keys, %v", end, len(ring), err)
+		}
+	}
+}

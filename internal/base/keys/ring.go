@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
@@ -43,6 +44,8 @@ func parseRing(text []byte) (ring Ring, err error) {
 	if len(text) > maxRingBytes {
 		return nil, fmt.Errorf("it has more than %d bytes", maxRingBytes)
 	}
+	// If lines ended only with LF, the first comment of a file with CR would hide all older keys.
+	text = []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)))
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		line, _, _ = bytes.Cut(line, []byte("#"))
 		if line = bytes.TrimSpace(line); len(line) == 0 {

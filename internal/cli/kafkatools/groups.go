@@ -227,6 +227,7 @@ func (e *env) kafkaResetOffsets(a *admin, o *consumerGroupsOptions) error {
 		return &cmdline.UsageError{Message: "One of the reset scopes should be defined: --all-topics, --topic."}
 	}
 	plan := o.ResetOptions
+	plan.MayLackGroup = true
 	if err := plan.SetTime(time.Now().UTC()); err != nil {
 		return &cmdline.UsageError{Message: err.Error()}
 	}

@@ -145,7 +145,7 @@ func readKafkaPlan(file string) ([]ops.Move, error) {
 		return nil, err
 	}
 	var plan planning.Reassignment
-	if err := json.Unmarshal(content, &plan); err != nil {
+	if err := cmp.Or(json.Unmarshal(content, &plan), planning.CheckReassignmentFields(content)); err != nil {
 		return nil, reassignError("Error: %s: %v", file, err)
 	}
 	if len(plan.Partitions) == 0 {

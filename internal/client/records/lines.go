@@ -43,7 +43,10 @@ type LineFormat struct {
 }
 
 // LongLineError means that a line exceeds [LineFormat.MaxBytes].
-type LongLineError struct{ Line, MaxBytes int }
+type LongLineError struct {
+	Line, MaxBytes int
+	Head           []byte // what has been read of the line
+}
 
 // Error returns the limit, but not the number of the line.
 func (e *LongLineError) Error() string { return fmt.Sprintf("it has more than %d bytes", e.MaxBytes) }
@@ -133,7 +136,7 @@ func (f LineFormat) split(in io.Reader, each func(Lines) error) error {
 	var buffer []byte // begins with the part of a line that has arrived
 	for next := 1; ; {
 		if len(buffer) > DefaultBatchBytes && len(buffer) > f.MaxBytes() {
-			return &LongLineError{Line: next, MaxBytes: f.MaxBytes()}
+			return &LongLineError{Line: next, MaxBytes: f.MaxBytes(), Head: buffer}
 		}
 		if cap(buffer)-len(buffer) < linesBytes/16 {
 			buffer = append(make([]byte, 0, max(linesBytes, 2*len(buffer))), buffer...)

@@ -40,6 +40,7 @@ type file struct {
 	body     *definition // the top-level types, extensions and options
 	services []*service
 
+	lineEndsErr  error // wraps errHiddenLines; a stored file keeps its meaning
 	isBuiltIn    bool
 	isDescriptor bool             // the file was sent as a FileDescriptorProto
 	hasNoText    bool             // the descriptor has parts that a printed text would lose

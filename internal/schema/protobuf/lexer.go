@@ -1,6 +1,7 @@
 package protobuf
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -24,7 +25,12 @@ type lexer struct {
 	kind       tokenKind
 	token      string
 	err        error
+	hidesLines bool // see errHiddenLines
 }
+
+// errHiddenLines rejects a new file whose lines end with CR. As in protoc, only LF ends a comment, so the first one hides the rest of the
+// file. To end it at CR would give the file another meaning than it has for the programs that read it from a registry.
+var errHiddenLines = errors.New("its lines end with CR alone, so a comment hides the rest: save it with LF or CR LF")
 
 // fail records an error at the current token, unless there is one already.
 func (l *lexer) fail(format string, args ...any) {
@@ -89,7 +95,8 @@ func (l *lexer) skipSpace() {
 		case rest[0] == ' ' || ('\t' <= rest[0] && rest[0] <= '\r'):
 			l.pos++
 		case strings.HasPrefix(rest, "//"):
-			line, _, _ := strings.Cut(rest, "\n")
+			line, _, hasEnd := strings.Cut(rest, "\n")
+			l.hidesLines = !hasEnd && strings.Contains(strings.TrimSpace(line), "\r")
 			l.pos += len(line)
 		case strings.HasPrefix(rest, "/*"):
 			comment, _, closed := strings.Cut(rest[2:], "*/")

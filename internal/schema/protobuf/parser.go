@@ -1,6 +1,8 @@
 package protobuf
 
 import (
+	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -21,7 +23,13 @@ func parseText(name, text string, budget *document.Budget) (*file, error) {
 	for p.next(); p.kind != tokenEnd; {
 		p.parseTopLevel()
 	}
-	return p.file, p.err
+	if p.hidesLines {
+		p.file.lineEndsErr = fmt.Errorf("%.200s: %w", name, errHiddenLines)
+	}
+	if p.err != nil {
+		return p.file, cmp.Or(p.file.lineEndsErr, p.err)
+	}
+	return p.file, nil
 }
 
 func (p *parser) spend(bytes int) {

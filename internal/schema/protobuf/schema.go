@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"slices"
@@ -53,6 +54,9 @@ func ParseWith(options document.Options, text string, imports ...document.Import
 	var err error
 	if s.file, err = parseFile(fileName, text, budget); err != nil {
 		return nil, err
+	}
+	if s.file.lineEndsErr != nil && !options.Lenient {
+		return nil, s.file.lineEndsErr
 	}
 	s.files = append(s.files, s.file)
 	if s.symbols, err = link(builtInFiles(), s.files, budget); err != nil {
@@ -178,7 +182,7 @@ func digestOfPrinted(p printer, f *file) string {
 // Imports returns the files that a .proto file imports, without those that are built in.
 func Imports(text string) (names []string, _ error) {
 	f, err := parseText(fileName, text, document.Stored().NewBudget())
-	if err != nil {
+	if err = cmp.Or(err, f.lineEndsErr); err != nil {
 		return nil, err
 	}
 	for _, i := range f.imports {

@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -16,6 +17,31 @@ import (
 type Reassignment struct {
 	Version    int        `json:"version"`
 	Partitions []ops.Move `json:"partitions"`
+}
+
+// CheckReassignmentFields returns an error if an entry in the JSON of a [Reassignment] does not say which partition it moves.
+func CheckReassignmentFields(content []byte) error {
+	var plan struct{ Partitions json.RawMessage }
+	if err := json.Unmarshal(content, &plan); err != nil || plan.Partitions == nil {
+		return err
+	}
+	return requireFields(plan.Partitions, "topic", "partition")
+}
+
+// requireFields returns an error if an object in a JSON list lacks a field. Package json would take a missing number for 0.
+func requireFields(list []byte, names ...string) error {
+	var entries []map[string]json.RawMessage
+	if err := json.Unmarshal(list, &entries); err != nil {
+		return err
+	}
+	for i, entry := range entries {
+		for _, name := range names {
+			if value := entry[name]; value == nil || string(value) == "null" {
+				return fmt.Errorf("entry %d lacks the field %s", i+1, name)
+			}
+		}
+	}
+	return nil
 }
 
 // PlanPlacement plans the moves that give each chosen partition the requested number of replicas; 0 keeps the current number. If the

@@ -2,17 +2,10 @@ package planning
 
 import (
 	"context"
-	"encoding/csv"
-	"errors"
-	"fmt"
 	"io"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -30,6 +23,7 @@ type ResetOptions struct {
 	HasGroups bool      // the file has several groups
 
 	OnlyCommitted bool // see [ops.Reset]
+	MayLackGroup  bool // a file without offsets of the group is no error, as in Kafka's tool
 }
 
 // CountMethods returns how many methods of choosing offsets are set.
@@ -99,77 +93,6 @@ func SortedPartitionsOf(ctx context.Context, a *ops.Admin, specs []string) (all 
 		}
 	}
 	return all, err
-}
-
-// ReadResetFile reads a file of new offsets. The file is either the JSON output of a dry run, or Kafka's CSV: lines of
-// topic,partition,offset, with the group as an extra first column if there are several groups. The name - means standard
-// input.
-func ReadResetFile(of *ResetOptions, stdin io.Reader) (map[string]map[int32]int64, error) {
-	name := of.File
-	content, err := textfile.ReadArgument(name, stdin, textfile.MaxListBytes)
-	if err != nil {
-		return nil, &session.Failure{What: "cannot read the plan", Cause: err}
-	}
-	plan := map[string]map[int32]int64{}
-	put := func(topic string, partition int32, offset int64) {
-		if plan[topic] == nil {
-			plan[topic] = map[int32]int64{}
-		}
-		plan[topic][partition] = offset
-	}
-	if strings.HasPrefix(strings.TrimSpace(string(content)), "[") {
-		var moves []ops.OffsetChange
-		if err := cmdline.DecodeJSON(content, &moves); err != nil {
-			return nil, &session.Failure{What: "cannot read the plan " + name, Cause: err}
-		}
-		for _, m := range moves {
-			put(m.Topic, m.Partition, m.Offset)
-		}
-		return plan, nil
-	}
-	lines := csv.NewReader(strings.NewReader(string(content)))
-	lines.FieldsPerRecord = -1
-	if strings.HasPrefix(string(content), "# ") { // the output of `group delete`; in other files, # may begin the id of a group
-		lines.Comment = '#'
-	}
-	lines.TrimLeadingSpace = true
-	for {
-		fields, err := lines.Read()
-		if errors.Is(err, io.EOF) {
-			return plan, nil
-		}
-		bad := func(why string) error {
-			line, _ := lines.FieldPos(0)
-			return &session.Failure{What: fmt.Sprintf("cannot read line %d of %s", line, name), Why: why}
-		}
-		if err != nil {
-			return nil, &session.Failure{What: "cannot read the plan " + name, Cause: err}
-		}
-		for i := max(0, len(fields)-3); i < len(fields); i++ { // the id of a group may end with a space
-			fields[i] = strings.TrimSpace(fields[i])
-		}
-		// Spreadsheets add a header, and rows of empty cells.
-		if strings.Join(fields, "") == "" || strings.EqualFold(strings.Join(fields, ","), "topic,partition,offset") {
-			continue
-		}
-		if len(fields) == 4 {
-			if fields[0] != of.Group {
-				continue
-			}
-			fields = fields[1:]
-		} else if of.HasGroups {
-			return nil, bad("expected group,topic,partition,offset")
-		}
-		if len(fields) != 3 {
-			return nil, bad("expected topic,partition,offset")
-		}
-		partition, err1 := strconv.ParseInt(fields[1], 10, 32)
-		offset, err2 := strconv.ParseInt(fields[2], 10, 64)
-		if err := errors.Join(err1, err2); err != nil || partition < 0 || offset < 0 {
-			return nil, bad("partition and offset must be non-negative integers")
-		}
-		put(fields[0], int32(partition), offset)
-	}
 }
 
 // PartitionsOf resolves arguments of the form TOPIC or TOPIC:0,3. A topic without a partition list stands for all its

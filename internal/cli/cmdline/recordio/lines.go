@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,6 +71,8 @@ func (c *lineConverter) convert(line *inputLine, text []byte) error {
 		text = bytes.TrimSuffix(text, []byte("\r"))
 	}
 	switch {
+	case !hasEnd && o.hasLinesWithCR(line.number, text):
+		return errLinesWithCR
 	case o.ParseLine != nil:
 		parsed, err := o.ParseLine(text)
 		if err == nil {
@@ -117,6 +120,15 @@ func (c *lineConverter) convert(line *inputLine, text []byte) error {
 	}
 	line.from.HasNewKey = j.IsNewKey(r.Key)
 	return nil
+}
+
+var errLinesWithCR = errors.New("the lines of the input end with CR alone")
+
+// hasLinesWithCR reports whether a line without an end is really a whole text whose lines end with CR. It would become one record. To
+// split it would be a guess, because a value may contain CR. Binary data has other control characters too.
+func (o *ProduceOptions) hasLinesWithCR(number int, line []byte) bool {
+	isBinary := func(c byte) bool { return c < ' ' && c != '\r' && c != '\t' }
+	return number == 1 && o.readsText() && bytes.IndexByte(line, '\r') >= 0 && !slices.ContainsFunc(line, isBinary)
 }
 
 var errAborted = errors.New("its transaction was aborted")
@@ -198,6 +210,9 @@ func (p *placer) forEachLine(ctx context.Context, in io.Reader, keepsRecords boo
 		return useErr
 	})
 	if long, ok := errors.AsType[*records.LongLineError](err); ok {
+		if p.o.hasLinesWithCR(long.Line, long.Head) {
+			return lineFailure(long.Line, errLinesWithCR)
+		}
 		return lineFailure(long.Line, p.tooLarge())
 	}
 	if err != nil && useErr == nil && ctx.Err() == nil {
@@ -214,6 +229,9 @@ func lineFailure(line int, err error) error {
 	f := &session.Failure{What: fmt.Sprintf("cannot use line %d", line), Cause: err}
 	if errors.Is(err, replay.ErrNeedsChoice) {
 		f.Advice = "--partitioner murmur2_random goes by the key as Java's client does, consistent_random as librdkafka does, and keep keeps the numbers."
+	}
+	if errors.Is(err, errLinesWithCR) {
+		f.Advice = `Convert them, for example with tr '\r' '\n'. If the input is one value that contains CR, end it with LF.`
 	}
 	if errors.Is(err, replay.ErrForeignLetter) {
 		f.Advice = "Leave out the dead letters of that topic. If they belong in this one, add --origin with that topic's name."
