@@ -256,7 +256,7 @@ The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), s
 | ` + "`/metrics`" + ` | metrics in Prometheus' text format, with gzip if the request accepts it; 503 above 4 scrapes at once, or 2 per address |
 | ` + "`/metrics?partitions=false`" + ` | the same without those of each topic and partition, of which there may be many thousands |
 | ` + "`/livez`" + ` | 200 as soon as the process is up, also while logs are being recovered |
-| ` + "`/readyz`" + ` | 200 while the broker serves clients, is not fenced and has caught up; else 503. See [the rules](cluster-rules.md#readiness) |
+| ` + "`/readyz`" + ` | 200 while the broker serves clients, is not fenced and has caught up; else 503. See [the rules](../guides/monitoring.md#health-checks) |
 | ` + "`/debug/pprof/`" + ` | profiles for ` + "`go tool pprof`" + ` |
 
 It serves GET and HEAD only and changes nothing. It asks for no password: leave it on the loopback interface, or
