@@ -97,10 +97,9 @@ func (c *Cluster) Execute(ctx context.Context, p *Plan, confirmed []string, gete
 	}
 	steps := &ops.Plan{}
 	for batch := range p.batches() {
-		effects := make([]ops.Effect, len(batch))
-		for i := range batch {
-			effects[i] = ops.Effect{Subject: batch[i].Name, Text: batch[i].Action + " " + batch[i].Kind + " " + batch[i].Name}
-		}
+		effects := each(batch, func(c *Change) ops.Effect {
+			return ops.Effect{Subject: c.Name, Text: c.Action + " " + c.Kind + " " + c.Name}
+		})
 		steps.Append(ops.NewPlan(effects, func(ctx context.Context, _ ops.Client) []error {
 			if batch[0].step == deleteTopic {
 				if err := c.checkStillEmpty(ctx, batch, confirmed); err != nil {
@@ -140,24 +139,36 @@ func (c *Cluster) passwordMinLength(ctx context.Context, p *Plan) (int, error) {
 // accepted it. If there is still a difference after c.Timeout, the error names it.
 func (c *Cluster) Await(ctx context.Context, d *Declaration, o Options) error {
 	o.SetPasswords = nil
-	deadline := time.Now().Add(c.Timeout)
-	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}
-	for failures := 1; ; failures++ {
-		// Only a read that begins after the deadline is the last one, because a slow read may show an old state.
-		isLast := time.Now().After(deadline)
-		var p *Plan
+	return c.poll(ctx, time.Second, func() (bool, error) {
 		s, err := c.State(ctx, d, o)
-		if err == nil {
-			p, err = NewPlan(d, s, o)
+		if err != nil {
+			return false, err
 		}
+		p, err := NewPlan(d, s, o)
 		if err == nil && len(p.Changes) > 0 {
 			first := p.Changes[0]
 			err = Problem{first.at, fmt.Sprintf("the cluster has accepted all changes, but %s %s still differs from the files", first.Kind, first.Name)}
 		}
-		if err == nil || isLast {
+		return err == nil, err
+	})
+}
+
+// poll calls isDone until that is true, with pauses up to maxPause. A copy may take any time, so only errors that last for c.Timeout
+// end the wait.
+func (c *Cluster) poll(ctx context.Context, maxPause time.Duration, isDone func() (bool, error)) error {
+	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: maxPause}
+	deadline := time.Now().Add(c.Timeout)
+	for rounds := 1; ; rounds++ {
+		// Only a read that begins after the deadline is the last one, because a slow read may show an old state.
+		isLast := time.Now().After(deadline)
+		done, err := isDone()
+		if done || (err != nil && isLast) {
 			return err
 		}
-		if err := pace.Sleep(ctx, backoff.After(failures)); err != nil {
+		if err == nil {
+			deadline = time.Now().Add(c.Timeout + maxPause)
+		}
+		if err := pace.Sleep(ctx, backoff.After(rounds)); err != nil {
 			return err
 		}
 	}
@@ -171,9 +182,9 @@ func (c *Cluster) checkStillEmpty(ctx context.Context, batch []Change, confirmed
 			topics[batch[i].Name] = batch[i].present
 		}
 	}
-	empty := c.emptyTopics(ctx, topics)
+	filled := c.mayHaveRecords(ctx, topics)
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
-		if !empty[name] {
+		if filled[name] {
 			return &ops.Error{Op: "topic " + name + " is not deleted", Reason: "it is no longer known to be empty"}
 		}
 	}
@@ -228,8 +239,6 @@ func (r *run) send(ctx context.Context, batch []Change) []error {
 	case deleteCredential:
 		return ignoring(kerr.ResourceNotFound, ops.SetScram(ctx, client, login.User, nil, []kadm.ScramMechanism{login.Mechanism}))
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
 	if first.step == setLevel {
 		return []error{first.level.Set(ctx, r.Registry)}
 	}

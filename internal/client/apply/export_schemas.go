@@ -26,7 +26,7 @@ type exportedSubject struct {
 
 // readAllSchemas reads the subjects that isWanted selects.
 func (c *Cluster) readAllSchemas(ctx context.Context, isWanted func(string) bool, s *State) error {
-	names, err := askRegistry(ctx, c, c.Registry.Subjects)
+	names, err := c.Registry.Subjects(ctx)
 	if err != nil {
 		return Problem{Text: "cannot list subjects: " + err.Error()}
 	}
@@ -79,7 +79,7 @@ func inParallel[T any](ctx context.Context, all []T, read func(context.Context, 
 
 // listVersions reads the level of a subject, and the numbers of its versions.
 func (c *Cluster) listVersions(ctx context.Context, subject *exportedSubject) error {
-	numbers, err := askRegistry(ctx, c, func(ctx context.Context) ([]int, error) { return c.Registry.SubjectVersions(ctx, subject.name) })
+	numbers, err := c.Registry.SubjectVersions(ctx, subject.name)
 	if err != nil {
 		return Problem{Text: fmt.Sprintf("cannot read the schemas of subject %s: %v", subject.name, err)}
 	}
@@ -92,9 +92,7 @@ func (c *Cluster) listVersions(ctx context.Context, subject *exportedSubject) er
 }
 
 func (c *Cluster) readVersion(ctx context.Context, v *sr.SubjectSchema) error {
-	found, err := askRegistry(ctx, c, func(ctx context.Context) (sr.SubjectSchema, error) {
-		return c.Registry.SchemaByVersion(ctx, v.Subject, v.Version)
-	})
+	found, err := c.Registry.SchemaByVersion(ctx, v.Subject, v.Version)
 	if err != nil {
 		return Problem{Text: fmt.Sprintf("cannot read the schemas of subject %s: %v", v.Subject, err)}
 	}
@@ -151,9 +149,7 @@ func (c *Cluster) compareInRegistry(ctx context.Context, subject *exportedSubjec
 			earlier = earlier[max(0, i-1):]
 		}
 		for _, old := range earlier {
-			resp, err := askRegistry(ctx, c, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
-				return c.Registry.CheckCompatibility(ctx, subject.name, old.Version, v.Schema)
-			})
+			resp, err := c.Registry.CheckCompatibility(ctx, subject.name, old.Version, v.Schema)
 			if err != nil {
 				return nil, err
 			}

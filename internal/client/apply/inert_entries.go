@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
@@ -64,15 +63,6 @@ func deniesNoOperation(kind acl.ResourceType, operations []acl.Operation) string
 		return ""
 	}
 	return "this ACL denies nothing: a " + strings.ToLower(kind.Name()) + " has none of its operations"
-}
-
-// principalAsName returns a reason if a principal stands in the place of a user's name, and otherwise "". Brokers would accept it as
-// the name of another user.
-func principalAsName(name string) string {
-	if who := auth.ParsePrincipal(name); who.IsUserOrAccount() && who.Type != name {
-		return "only the principal of an ACL begins with " + who.Type + ":; write the name without it"
-	}
-	return ""
 }
 
 // checkEffect reports whether an entry is accepted. mistake says why it can have no effect, or is "". Other tools create such

@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -327,7 +326,7 @@ func (r *reader) addUser(u userEntry) {
 	if strings.HasPrefix(u.Password.Env, "$") {
 		r.problems.Add(u.At, "env is the name of a variable, without $")
 	}
-	r.checkEffect(u.At, principalAsName(u.Name), func(s *State) bool { return s.hasUser(u.Name) })
+	r.checkEffect(u.At, ops.PrincipalAsName(u.Name), func(s *State) bool { return s.hasUser(u.Name) })
 	r.Users[u.Name] = u.At
 	r.InSuperUsers[u.Name] = r.InSuperUsers[u.Name] || u.InSuperUsers
 	u.Password.File, u.Password.folders = resolvePath(u.At, u.Password.File), r.folders
@@ -393,18 +392,14 @@ func (r *reader) addQuotas(q quotaEntry) {
 		r.problems.Add(q.At, "a quota is for a user, a client id, both together, or an address")
 		return
 	}
-	mistake := principalAsName(q.User)
+	mistake := ops.PrincipalAsName(q.User)
 	if q.User == "*" || q.ClientID == "*" {
 		mistake = "* is no wildcard in a quota; write defaultUser: true or defaultClientId: true"
 	}
 	r.checkEffect(q.At, mistake, func(s *State) bool { return s.hasQuotas(q.Entity) })
 	for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
 		v := q.Limits[key]
-		value, err := strconv.ParseFloat(v.Text, 64)
-		if size, ok := ops.ParseSize(v.Text); ok && strings.HasSuffix(key, "_byte_rate") {
-			value, err = float64(size), nil
-		}
-		if err != nil || !(value > 0) || math.IsInf(value, 0) {
+		if value, err := ops.ParseQuotaValue(key, v.Text); err != nil || value <= 0 {
 			r.problems.Add(v.At, "%s must be a number above 0; producer_byte_rate and consumer_byte_rate may be a size, such as 10MB", key)
 		} else if k := (QuotaKey{q.Entity, key}); r.isFirst(v.At, "quota "+k.String()) {
 			r.Quotas = append(r.Quotas, Quota{At: v.At, QuotaKey: k, Value: value})

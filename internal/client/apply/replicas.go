@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -162,28 +161,15 @@ func (r *run) changeReplicas(ctx context.Context, batch []Change) error {
 	return err
 }
 
-// awaitState returns the first state for which isDone is true. A copy may take any time, so only errors that last for
-// r.Timeout end the wait.
-func (r *run) awaitState(ctx context.Context, isDone func(*ops.State) (bool, error)) (*ops.State, error) {
-	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: 2 * time.Second}
-	deadline := time.Now().Add(r.Timeout)
-	for rounds := 1; ; rounds++ {
-		isLast := time.Now().After(deadline)
-		done := false
-		s, err := r.Admin.Cluster().State(ctx)
-		if err == nil {
-			done, err = isDone(s)
+// awaitState returns the first state for which isDone is true; see [Cluster.poll].
+func (r *run) awaitState(ctx context.Context, isDone func(*ops.State) (bool, error)) (s *ops.State, _ error) {
+	err := r.poll(ctx, 2*time.Second, func() (_ bool, err error) {
+		if s, err = r.Admin.Cluster().State(ctx); err != nil {
+			return false, err
 		}
-		if done || (err != nil && isLast) {
-			return s, err
-		}
-		if err == nil {
-			deadline = time.Now().Add(r.Timeout + backoff.Max)
-		}
-		if err := pace.Sleep(ctx, backoff.After(rounds)); err != nil {
-			return nil, err
-		}
-	}
+		return isDone(s)
+	})
+	return s, err
 }
 
 func byName(batch []Change) map[string]*Change {

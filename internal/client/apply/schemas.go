@@ -47,28 +47,16 @@ func registryError(at Position, what string, err error) error {
 		return nil
 	}
 	problem := Problem{at, what + ": " + err.Error()}
-	if hasStatus(err, http.StatusConflict) || hasStatus(err, http.StatusUnprocessableEntity) {
+	if ops.RegistryStatus(err) == http.StatusConflict || ops.RegistryStatus(err) == http.StatusUnprocessableEntity {
 		return problem
 	}
 	return errors.New(problem.Error())
 }
 
-// hasStatus reports whether err is a response of the registry with that HTTP status.
-func hasStatus(err error, status int) bool { return ops.RegistryStatus(err) == status }
-
-// askRegistry calls ask with a context that ends after c.Timeout.
-func askRegistry[T any](ctx context.Context, c *Cluster, ask func(context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	return ask(ctx)
-}
-
 // ownLevel returns 0 if the subject has no level of its own.
 func (c *Cluster) ownLevel(ctx context.Context, subject string) (sr.CompatibilityLevel, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
 	result := c.Registry.Compatibility(ctx, subject)[0]
-	if result.Err != nil && !hasStatus(result.Err, http.StatusNotFound) {
+	if result.Err != nil && ops.RegistryStatus(result.Err) != http.StatusNotFound {
 		return 0, Problem{Text: fmt.Sprintf("cannot read the compatibility of subject %s: %v", subject, result.Err)}
 	}
 	return result.Level, nil
@@ -76,10 +64,8 @@ func (c *Cluster) ownLevel(ctx context.Context, subject string) (sr.Compatibilit
 
 // effectiveLevel returns the subject's own level, or else that of the registry.
 func (c *Cluster) effectiveLevel(ctx context.Context, subject string) (sr.CompatibilityLevel, error) {
-	return askRegistry(ctx, c, func(ctx context.Context) (sr.CompatibilityLevel, error) {
-		result := c.Registry.Compatibility(sr.WithParams(ctx, sr.DefaultToGlobal), subject)[0]
-		return result.Level, result.Err
-	})
+	result := c.Registry.Compatibility(sr.WithParams(ctx, sr.DefaultToGlobal), subject)[0]
+	return result.Level, result.Err
 }
 
 // readDeclaredSchemas asks the registry for each declared schema, because only it knows which texts are the same schema.
@@ -115,25 +101,19 @@ type schemaLookup struct {
 // lookUp fills in l. isLast says that the files have no later version of the subject.
 func (c *Cluster) lookUp(ctx context.Context, l *schemaLookup, isLast bool) error {
 	declared := l.declared
-	found, err := askRegistry(ctx, c, func(ctx context.Context) (sr.SubjectSchema, error) {
-		return c.Registry.LookupSchema(ctx, declared.Subject, declared.Schema)
-	})
+	found, err := c.Registry.LookupSchema(ctx, declared.Subject, declared.Schema)
 	// A schema is invalid while one that it refers to is missing. Validate distinguishes that from a wrong schema.
-	if err != nil && !hasStatus(err, http.StatusNotFound) && !hasStatus(err, http.StatusUnprocessableEntity) {
+	if err != nil && ops.RegistryStatus(err) != http.StatusNotFound && ops.RegistryStatus(err) != http.StatusUnprocessableEntity {
 		return Problem{declared.At, fmt.Sprintf("cannot look up the schema in subject %s: %v", declared.Subject, err)}
 	}
 	l.isRegistered = err == nil
-	if _, err := askRegistry(ctx, c, func(ctx context.Context) (any, error) {
-		return nil, ops.CheckSubject(ctx, c.Registry, declared.Subject)
-	}); err != nil {
+	if err := ops.CheckSubject(ctx, c.Registry, declared.Subject); err != nil {
 		return Problem{declared.At, err.Error()}
 	}
 	if !l.isRegistered || !isLast {
 		return nil
 	}
-	isLatest, err := askRegistry(ctx, c, func(ctx context.Context) (bool, error) {
-		return ops.IsLatestSchema(ctx, c.Registry, declared.Subject, found.Version)
-	})
+	isLatest, err := ops.IsLatestSchema(ctx, c.Registry, declared.Subject, found.Version)
 	if err != nil {
 		return Problem{declared.At, fmt.Sprintf("cannot read the latest version of subject %s: %v", declared.Subject, err)}
 	}

@@ -25,8 +25,8 @@ const batchSize = 1000
 // Cluster sends the requests of this package. A request that fails yields an [ops.Error] or [Problems].
 type Cluster struct {
 	Admin    *ops.Admin
-	Registry *sr.Client    // may be nil if no schemas are declared or to be exported
-	Timeout  time.Duration // for one request to the registry, and for the wait until brokers show the changes
+	Registry *sr.Client    // must limit the time of its requests; may be nil if no schemas are declared or to be exported
+	Timeout  time.Duration // for a check that asks all brokers, and for the wait until brokers show the changes
 
 	// CheckSchema returns why a schema is not compatible with earlier ones, or an error if it is invalid. [Cluster.Validate]
 	// needs it for what the registry cannot know yet.
@@ -121,8 +121,9 @@ func (c *Cluster) State(ctx context.Context, d *Declaration, o Options) (*State,
 			doomed[name] = t
 		}
 	}
-	for name := range c.emptyTopics(ctx, doomed) {
-		s.Topics[name].IsEmpty = true
+	filled := c.mayHaveRecords(ctx, doomed)
+	for name, t := range doomed {
+		t.IsEmpty = !filled[name]
 	}
 	return s, c.readDeclaredSchemas(ctx, d, s)
 }
@@ -291,18 +292,13 @@ func (s *State) readQuotas(ctx context.Context, a *ops.Admin) error {
 	return err
 }
 
-// emptyTopics returns those of the topics that have no records. A topic with a partition that does not respond is not empty.
-func (c *Cluster) emptyTopics(ctx context.Context, topics map[string]*TopicState) map[string]bool {
-	empty := map[string]bool{}
+// mayHaveRecords is [ops.MayHaveRecords] for all partitions of the topics.
+func (c *Cluster) mayHaveRecords(ctx context.Context, topics map[string]*TopicState) map[string]bool {
 	var partitions []protocol.TopicPartition
 	for name, t := range topics {
-		empty[name] = true
 		for p := range t.Partitions {
 			partitions = append(partitions, protocol.TopicPartition{Topic: name, Partition: p})
 		}
 	}
-	for name := range ops.MayHaveRecords(ctx, c.Admin.AsClient(), partitions) {
-		delete(empty, name)
-	}
-	return empty
+	return ops.MayHaveRecords(ctx, c.Admin.AsClient(), partitions)
 }

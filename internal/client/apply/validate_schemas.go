@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	schemadoc "github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/twmb/franz-go/pkg/sr"
 )
@@ -77,12 +78,10 @@ func (f *forecast) validate(ctx context.Context, c *Change) error {
 		f.noteIncompatible(c, problems)
 		return err
 	}
-	resp, err := askRegistry(ctx, f.Cluster, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
-		return f.Registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), c.Name, -2, c.schema.Schema) // -2: as a registration does
-	})
-	isNew := hasStatus(err, http.StatusNotFound)
+	resp, err := f.Registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), c.Name, -2, c.schema.Schema) // -2: as a registration does
+	isNew := ops.RegistryStatus(err) == http.StatusNotFound
 	switch {
-	case hasStatus(err, http.StatusUnprocessableEntity):
+	case ops.RegistryStatus(err) == http.StatusUnprocessableEntity:
 		f.problems.Add(c.at, "the schema of subject %s is invalid: %v", c.Name, err)
 	case err != nil && !isNew:
 		return Problem{c.at, fmt.Sprintf("cannot check the schema of subject %s: %v", c.Name, err)}
@@ -152,14 +151,12 @@ func (f *forecast) level(ctx context.Context, subject string) (sr.CompatibilityL
 func (f *forecast) versions(ctx context.Context, subject string) ([]sr.SubjectSchema, error) {
 	present := f.existing[subject]
 	if present == nil {
-		versions, err := askRegistry(ctx, f.Cluster, func(ctx context.Context) ([]sr.SubjectSchema, error) { return f.Registry.Schemas(ctx, subject) })
-		if err != nil && !hasStatus(err, http.StatusNotFound) {
+		versions, err := f.Registry.Schemas(ctx, subject)
+		if err != nil && ops.RegistryStatus(err) != http.StatusNotFound {
 			return nil, errUnknown
 		}
-		numbers, err := askRegistry(ctx, f.Cluster, func(ctx context.Context) ([]int, error) {
-			return f.Registry.SubjectVersions(sr.WithParams(ctx, sr.ShowDeleted), subject)
-		})
-		if err != nil && !hasStatus(err, http.StatusNotFound) {
+		numbers, err := f.Registry.SubjectVersions(sr.WithParams(ctx, sr.ShowDeleted), subject)
+		if err != nil && ops.RegistryStatus(err) != http.StatusNotFound {
 			return nil, errUnknown
 		}
 		present = &presentSubject{versions, slices.Max(append(numbers, 0))}

@@ -1,6 +1,7 @@
 package clientconf
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -136,7 +137,7 @@ func Parse(props []config.Property, o Options) (*Client, error) {
 }
 
 func (r *reader) securityProtocol(c *Client) error {
-	name := r.valueOr("security.protocol", "PLAINTEXT")
+	name := cmp.Or(r.values["security.protocol"], "PLAINTEXT")
 	for _, p := range []config.SecurityProtocol{config.Plaintext, config.SSL, config.SaslPlaintext, config.SaslSSL} {
 		if strings.EqualFold(p.String(), name) {
 			c.Protocol = p
@@ -147,13 +148,6 @@ func (r *reader) securityProtocol(c *Client) error {
 		}
 	}
 	return fmt.Errorf("security.protocol=%s is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", name)
-}
-
-func (r *reader) valueOr(key, otherwise string) string {
-	if v := r.values[key]; v != "" {
-		return v
-	}
-	return otherwise
 }
 
 func (r *reader) tlsConfig(c *Client) (err error) {

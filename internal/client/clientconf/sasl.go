@@ -34,7 +34,7 @@ func (l login) optionValue(name string) string {
 func (l login) isOptionTrue(name string) bool { return strings.EqualFold(l.optionValue(name), "true") }
 
 func (r *reader) saslMechanism(c *Client) (sasl.Mechanism, error) {
-	name := r.valueOr("sasl.mechanism", auth.MechanismGSSAPI) // Kafka's default
+	name := cmp.Or(r.values["sasl.mechanism"], auth.MechanismGSSAPI) // Kafka's default
 	switch name {
 	case auth.MechanismPlain:
 		l, err := r.passwordLogin(plainModule)

@@ -82,22 +82,7 @@ func (s Selection) has(topic string) bool {
 	return mirrorapi.Matches(append([]string{"*"}, s...), topic)
 }
 
-// timed gives each request its own time limit. A command or a response can have many pages.
-type timed struct {
-	to      kmsg.Requestor
-	timeout time.Duration
-}
-
-// Request implements kmsg.Requestor.
-func (t timed) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, t.timeout)
-	defer cancel()
-	return t.to.Request(ctx, req)
-}
-
-func (c *Client) anyBroker() timed { return timed{c.Kafka, c.Timeout} }
-
-func (c *Client) broker(id int32) timed { return timed{c.Kafka.Broker(int(id)), c.Timeout} }
+func (c *Client) anyBroker() kmsg.Requestor { return ops.Timed(c.Kafka, c.Timeout) }
 
 // askEachBroker calls ask for all live brokers at once. It returns their responses, and one of their errors.
 //
@@ -112,7 +97,7 @@ func askEachBroker[T any](ctx context.Context, c *Client,
 	if len(brokers) == 0 {
 		return nil, kerr.BrokerNotAvailable
 	}
-	responses, errs := ops.AskEach(brokers, func(id int32) ([]T, error) { return ask(ctx, c.broker(id)) })
+	responses, errs := ops.AskEach(brokers, func(id int32) ([]T, error) { return ask(ctx, ops.Timed(c.Kafka.Broker(int(id)), c.Timeout)) })
 	return slices.Concat(responses...), cmp.Or(errs...)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
@@ -34,8 +35,8 @@ type replicaDamage struct {
 	broker int32
 }
 
-func (c *Cluster) brokerWithID(id int32) timedRequestor {
-	return timedRequestor{client: c.client, id: id, timeout: time.Duration(c.timeoutMs) * time.Millisecond}
+func (c *Cluster) brokerWithID(id int32) kmsg.Requestor {
+	return Timed(AtBroker(c.client, id), time.Duration(c.timeoutMs)*time.Millisecond)
 }
 
 // PlanLoss asks the replicas of the partitions for their damage. It changes nothing.

@@ -88,7 +88,9 @@ func (a *Admin) TopicMetadata(ctx context.Context, names ...string) (kadm.Metada
 
 // Request sends a kmsg request and returns the response as type T.
 func Request[T kmsg.Response](ctx context.Context, a *Admin, req kmsg.Request) (T, error) {
-	return request[T](ctx, a.target, req)
+	resp, err := a.target.Request(ctx, req)
+	typed, _ := resp.(T)
+	return typed, err
 }
 
 // LogDirs describes the log directories of a broker.

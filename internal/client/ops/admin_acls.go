@@ -21,8 +21,8 @@ func CreateACLs(ctx context.Context, client Client, bindings []acl.Binding) []er
 			Operation: kmsg.ACLOperation(b.Operation), PermissionType: kmsg.ACLPermissionType(b.Permission)}
 	})}
 	found := map[acl.Binding]error{}
-	resp, err := req.RequestWith(ctx, client)
-	for i, r := range orZero(resp).Results {
+	resp, err := request(ctx, client, req)
+	for i, r := range resp.Results {
 		if i < len(bindings) {
 			found[bindings[i]] = ResponseError(r.ErrorCode, r.ErrorMessage, "cannot create the ACL %s", FormatACL(&bindings[i]))
 		}
@@ -95,11 +95,8 @@ func DescribeACLs(ctx context.Context, client Client, f *acl.Filter) ([]acl.Bind
 	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(f.ResourceType), f.ResourceName, kmsg.ACLResourcePatternType(f.PatternType)
 	req.Principal, req.Host = f.Principal, f.Host
 	req.Operation, req.PermissionType = kmsg.ACLOperation(f.Operation), kmsg.ACLPermissionType(f.Permission)
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return nil, wrapError(err, "cannot list ACLs")
-	}
-	if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list ACLs"); err != nil {
+	resp, err := request(ctx, client, req)
+	if err := requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot list ACLs"); err != nil {
 		return nil, err
 	}
 	var list []acl.Binding

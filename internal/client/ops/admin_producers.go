@@ -62,7 +62,7 @@ func (a *Admin) EndTransaction(ctx context.Context, t TransactionEnd) error {
 	marker.Committed = t.Commit
 	marker.CoordinatorEpoch = max(t.CoordinatorEpoch, 0) // a higher epoch would fence the real coordinator
 	marker.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: t.Topic, Partitions: []int32{t.Partition}}}
-	resp, err := Request[*kmsg.WriteTxnMarkersResponse](ctx, a, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}})
+	resp, err := request(ctx, a.target, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}})
 	if err != nil {
 		return wrapError(err, "%s", t.Op())
 	}

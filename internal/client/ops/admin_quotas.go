@@ -38,11 +38,8 @@ type EntityQuotas struct {
 // further components.
 func DescribeQuotas(ctx context.Context, client Client, components []kmsg.DescribeClientQuotasRequestComponent,
 	strict bool) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
-	resp, err := (&kmsg.DescribeClientQuotasRequest{Components: components, Strict: strict}).RequestWith(ctx, client)
-	if err != nil {
-		return nil, wrapError(err, "cannot read quotas")
-	}
-	return resp.Entries, ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot read quotas")
+	resp, err := request(ctx, client, &kmsg.DescribeClientQuotasRequest{Components: components, Strict: strict})
+	return resp.Entries, requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot read quotas")
 }
 
 // QuotasOf returns the quotas of an entity and, unless strict is set, of those that have further components. They are sorted.
@@ -98,8 +95,8 @@ func AlterQuotas(ctx context.Context, client Client, edits []QuotaEdit, validate
 		req.Entries = append(req.Entries, entry)
 	}
 	found := map[string]error{}
-	resp, err := req.RequestWith(ctx, client)
-	for _, r := range orZero(resp).Entries {
+	resp, err := request(ctx, client, req)
+	for _, r := range resp.Entries {
 		entity := QuotaEntity{}
 		for _, part := range r.Entity {
 			entity[part.Type] = part.Name

@@ -46,11 +46,8 @@ func ScramUsers(ctx context.Context, client Client, names ...string) ([]ScramCre
 	for _, name := range names {
 		req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
 	}
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return nil, wrapError(err, "cannot list users")
-	}
-	if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list users"); err != nil {
+	resp, err := request(ctx, client, req)
+	if err := requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot list users"); err != nil {
 		return nil, err
 	}
 	var list []ScramCredential
@@ -109,9 +106,9 @@ func SetScram(ctx context.Context, client Client, user string, set []ScramUpsert
 		requests = append(requests, &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{u}})
 	}
 	for _, req := range requests {
-		resp, err := req.RequestWith(ctx, client)
+		resp, err := request(ctx, client, req)
 		err = wrapError(err, "cannot change user %s", user)
-		for _, r := range orZero(resp).Results {
+		for _, r := range resp.Results {
 			err = cmp.Or(err, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
 		}
 		if err != nil {

@@ -37,8 +37,6 @@ type TopicDescription struct {
 	Mirror metadata.MirrorState    `json:"mirror,omitempty"` // empty unless the topic is a read-only mirror
 
 	Clients *trafficapi.TopicClients `json:"clients,omitempty"` // nil if not known; see [Admin.AddTraffic]
-
-	hasConfigs bool
 }
 
 func (t *TopicDescription) addConfigsAndSizes(configs []kmsg.DescribeConfigsResponseResource, dirs kadm.DescribedAllLogDirs) {
@@ -46,7 +44,6 @@ func (t *TopicDescription) addConfigsAndSizes(configs []kmsg.DescribeConfigsResp
 		if r.ResourceName != t.Name {
 			continue
 		}
-		t.hasConfigs = r.ErrorCode == 0
 		for _, c := range r.Configs {
 			if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
 				t.Configs[c.Name] = FormatConfigEntry(new(NewConfigEntry(&c, false)))
@@ -118,34 +115,21 @@ func (a *Admin) DescribeTopics(ctx context.Context, names []string) ([]TopicDesc
 		return nil, err
 	}
 	dirs := <-sizes
+	mirrors, err := a.MirrorStates(ctx, m.Topics.Names())
 	for i := range all {
 		all[i].addConfigsAndSizes(described, dirs)
+		all[i].Mirror = mirrors[all[i].Name]
 	}
-	if err := a.addMirrorStates(ctx, all); err != nil {
+	if err != nil {
 		return all, err
 	}
 	return all, a.addRemoteSummaries(ctx, all)
 }
 
-// addMirrorStates marks the topics that are mirrors. It leaves out those whose settings could not be read, which needs the same right.
-func (a *Admin) addMirrorStates(ctx context.Context, topics []TopicDescription) error {
-	var names []string
-	for i := range topics {
-		if topics[i].hasConfigs {
-			names = append(names, topics[i].Name)
-		}
-	}
-	states, err := a.MirrorStates(ctx, names)
-	for i := range topics {
-		topics[i].Mirror = states[topics[i].Name]
-	}
-	return err
-}
-
 // MirrorStates returns the states of the topics that are read-only mirrors. The user needs DescribeConfigs on each of the
 // named topics. Apache Kafka gives none.
 func (a *Admin) MirrorStates(ctx context.Context, topics []string) (map[string]metadata.MirrorState, error) {
-	states, err := callForTopics(ctx, a.target, adminapi.MirrorTopicStates, topics)
+	states, err := forAnyTopics(adminapi.MirrorTopicStates)(ctx, a.target, topics)
 	all := map[string]metadata.MirrorState{}
 	for name, s := range states {
 		if s.State != metadata.MirrorWritable {

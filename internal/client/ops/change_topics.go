@@ -45,8 +45,8 @@ func CreateTopics(ctx context.Context, client Client, topics []*NewTopic, valida
 		req.Topics, byName[t.Name] = append(req.Topics, asked), t
 	}
 	found := map[string]error{}
-	resp, err := req.RequestWith(ctx, client)
-	for _, r := range orZero(resp).Topics {
+	resp, err := request(ctx, client, req)
+	for _, r := range resp.Topics {
 		found[r.Topic] = ResponseError(r.ErrorCode, r.ErrorMessage, "cannot create topic %s", r.Topic)
 		if t := byName[r.Topic]; t != nil {
 			t.ID, t.Partitions, t.Replicas, t.Effective = r.TopicID, r.NumPartitions, r.ReplicationFactor, map[string]string{}
@@ -89,8 +89,8 @@ func AddPartitions(ctx context.Context, client Client, growths []Growth, validat
 		req.Topics = append(req.Topics, t)
 	}
 	found := map[string]error{}
-	resp, err := req.RequestWith(ctx, client)
-	for _, r := range orZero(resp).Topics {
+	resp, err := request(ctx, client, req)
+	for _, r := range resp.Topics {
 		found[r.Topic] = ResponseError(r.ErrorCode, r.ErrorMessage, "cannot add partitions to topic %s", r.Topic)
 	}
 	return errorsOf(growths, Growth.topic, found, err, "cannot add partitions")
@@ -135,8 +135,8 @@ func DeleteTopics(ctx context.Context, client Client, topics []TopicRef) []error
 		req.Topics, req.TopicNames, names[t.ID] = append(req.Topics, asked), append(req.TopicNames, t.Name), t.Name
 	}
 	found := map[string]error{}
-	resp, err := req.RequestWith(ctx, client)
-	for _, r := range orZero(resp).Topics {
+	resp, err := request(ctx, client, req)
+	for _, r := range resp.Topics {
 		if r.ErrorCode == kerr.UnknownTopicID.Code { // callers know a topic by its name
 			r.ErrorCode, r.ErrorMessage = kerr.UnknownTopicOrPartition.Code, nil
 		}

@@ -83,15 +83,21 @@ func reviewNewACLs(bindings []acl.Binding) (warnings []Warning, _ error) {
 	return slices.Compact(warnings), nil
 }
 
-// UserNameMistake returns why a text is not meant as the name of a user.
-func UserNameMistake(name string) string {
+// PrincipalAsName returns a reason if a principal stands in the place of a user's name, and otherwise "". Brokers would accept it as
+// the name of another user.
+func PrincipalAsName(name string) string {
 	if who := auth.ParsePrincipal(name); who.IsUserOrAccount() && who.Type != name {
 		return "only the principal of an ACL begins with " + who.Type + ":; write the name without it"
 	}
+	return ""
+}
+
+// UserNameMistake returns why a text is not meant as the name of a user.
+func UserNameMistake(name string) string {
 	if name == "" || name != strings.TrimSpace(name) {
 		return "the name of a user is not empty, and has no space at its beginning or end"
 	}
-	return ""
+	return PrincipalAsName(name)
 }
 
 // Mistake returns why the quotas of an entity can apply to no client.
@@ -143,9 +149,9 @@ func isAllBarnabas(ctx context.Context, client Client) bool {
 	if !usesControllers(client) {
 		brokers, _ = BrokerIDs(ctx, client) // after an error no node responds
 	}
-	isOurs, _ := collectReports(client, brokers, func(broker kmsg.Requestor) (bool, error) {
-		versions, err := APIVersionsRequest().RequestWith(ctx, broker)
-		return hasAPI(orZero(versions), protocol.KeyAdmin), err
-	})
+	isOurs, _ := CollectReports(ctx, client, brokers, func(ctx context.Context, broker kmsg.Requestor, key int16) (bool, error) {
+		versions, err := request(ctx, broker, APIVersionsRequest())
+		return hasAPI(versions, key), err
+	}, protocol.KeyAdmin)
 	return len(isOurs) > 0 && !slices.Contains(slices.Collect(maps.Values(isOurs)), false)
 }

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -79,15 +80,14 @@ func NewCluster(client Client, timeout time.Duration, connect func(...kgo.Opt) (
 func (c *Cluster) At(address string) (kmsg.Requestor, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if cl, ok := c.direct[address]; ok {
-		return brokerRequestor{cl}, nil
+	if c.direct[address] == nil {
+		cl, err := c.connect(kgo.SeedBrokers(address))
+		if err != nil {
+			return nil, err
+		}
+		c.direct[address] = cl
 	}
-	cl, err := c.connect(kgo.SeedBrokers(address))
-	if err != nil {
-		return nil, err
-	}
-	c.direct[address] = cl
-	return brokerRequestor{cl}, nil
+	return requestorFunc(c.direct[address].SeedBrokers()[0].RetriableRequest), nil
 }
 
 // Close ends the connections to single brokers. The client that was given to NewCluster stays open.
@@ -100,57 +100,72 @@ func (c *Cluster) Close() {
 	clear(c.direct)
 }
 
-// brokerRequestor sends requests to the seed broker of its client.
-type brokerRequestor struct{ client *kgo.Client }
+// requestorFunc is a function that sends requests.
+type requestorFunc func(context.Context, kmsg.Request) (kmsg.Response, error)
 
 // Request implements kmsg.Requestor.
-func (r brokerRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return r.client.SeedBrokers()[0].RetriableRequest(ctx, req)
+func (f requestorFunc) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return f(ctx, req)
 }
 
-// request sends a request and returns the response as type T.
-func request[T kmsg.Response](ctx context.Context, to kmsg.Requestor, req kmsg.Request) (T, error) {
-	resp, err := to.Request(ctx, req)
-	if err != nil {
-		var none T
-		return none, err
-	}
-	return resp.(T), nil
+// AtBroker returns a requestor for the broker with the given id.
+func AtBroker(client Client, id int32) kmsg.Requestor {
+	return requestorFunc(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		return client.RequestBroker(ctx, id, req)
+	})
 }
 
-// requestForGroup sends a request that concerns one group, and returns the response and the broker that sent it.
-func requestForGroup[T kmsg.Response](ctx context.Context, client Client, req kmsg.Request) (resp T, from kgo.BrokerMetadata, err error) {
-	shards := client.RequestSharded(ctx, req)
-	if len(shards) == 0 {
-		return resp, from, errNoResponse
-	}
-	if shards[0].Err != nil {
-		return resp, from, shards[0].Err
-	}
-	return shards[0].Resp.(T), shards[0].Meta, nil
+// Timed gives each request its own time limit, for a command or a response that can have many pages.
+func Timed(to kmsg.Requestor, timeout time.Duration) kmsg.Requestor {
+	return requestorFunc(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return to.Request(ctx, req)
+	})
 }
 
-// requestIfSupported sends a request to one broker. It returns kerr.UnsupportedVersion if that broker lacks the API. kgo has no
+// requestOf is a request whose response is a *R.
+type requestOf[R any] interface {
+	kmsg.Request
+	RequestWith(context.Context, kmsg.Requestor) (*R, error)
+}
+
+// request sends a request. After a failure it returns an empty response, so the caller need not check the error first.
+func request[R any](ctx context.Context, to kmsg.Requestor, req requestOf[R]) (*R, error) {
+	resp, err := req.RequestWith(ctx, to)
+	return orZero(resp), err
+}
+
+// requestShard is [request] for a request that one certain broker must handle, such as the coordinator of a group. It also returns
+// that broker.
+func requestShard[R any](ctx context.Context, client Client, req requestOf[R]) (*R, kgo.BrokerMetadata, error) {
+	shard, missing := only(client.RequestSharded(ctx, req), nil)
+	resp, _ := any(shard.Resp).(*R)
+	return orZero(resp), shard.Meta, cmp.Or(missing, shard.Err)
+}
+
+// requestIfSupported is [request] for one broker. It returns kerr.UnsupportedVersion if that broker lacks the API. kgo has no
 // exported error for this case, so after a failure the broker is asked for its APIs.
-func requestIfSupported[T kmsg.Response](ctx context.Context, client Client, broker int32, req kmsg.Request) (none T, err error) {
-	resp, err := client.RequestBroker(ctx, broker, req)
-	if err == nil {
-		return resp.(T), nil
+func requestIfSupported[R any](ctx context.Context, client Client, broker int32, req requestOf[R]) (*R, error) {
+	resp, err := request(ctx, AtBroker(client, broker), req)
+	if err != nil && lacksAPI(ctx, client, broker, req.Key()) {
+		return resp, kerr.UnsupportedVersion
 	}
-	if lacksAPI(ctx, client, broker, req.Key()) {
-		return none, kerr.UnsupportedVersion
+	return resp, err
+}
+
+// only returns the entry of a response that must have exactly one. err is the error of the request.
+func only[T any](entries []T, err error) (none T, _ error) {
+	if err != nil || len(entries) != 1 {
+		return none, cmp.Or(err, errNoResponse)
 	}
-	return none, err
+	return entries[0], nil
 }
 
 // lacksAPI reports whether a broker responds that it does not have the API with the given key.
 func lacksAPI(ctx context.Context, client Client, broker int32, key int16) bool {
-	resp, err := client.RequestBroker(ctx, broker, APIVersionsRequest())
-	if err != nil {
-		return false
-	}
-	versions := resp.(*kmsg.ApiVersionsResponse)
-	return versions.ErrorCode == 0 && !hasAPI(versions, key)
+	versions, err := request(ctx, AtBroker(client, broker), APIVersionsRequest())
+	return err == nil && versions.ErrorCode == 0 && !hasAPI(versions, key)
 }
 
 func hasAPI(versions *kmsg.ApiVersionsResponse, key int16) bool {

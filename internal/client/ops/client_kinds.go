@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/base/properties"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ClientKinds are the short names of the clients of [Login.Settings], in the same order.
@@ -51,15 +50,10 @@ func (l Login) SettingsOf(kind, registry string) ClientSettings {
 func ChooseMechanism(ctx context.Context, client Client, credentials []ScramCredential) string {
 	mechanisms := mapSlice(credentials, func(c ScramCredential) string { return c.Mechanism })
 	slices.Sort(mechanisms)
-	var settings map[string]string
-	if m, err := ListBrokers(ctx, client); err == nil && len(m.Brokers) > 0 {
-		settings, _ = ReadSettings(ctx, client, kmsg.ConfigResourceTypeBroker, fmt.Sprint(m.Brokers[0].NodeID))
-	}
+	enabled := ReadLogins(ctx, client).enabled
 	for _, mechanism := range slices.Backward(mechanisms) {
-		for key, value := range settings {
-			if strings.HasSuffix(key, "sasl.enabled.mechanisms") && strings.Contains(value, mechanism) {
-				return mechanism
-			}
+		if enabled[mechanism] {
+			return mechanism
 		}
 	}
 	return slices.Max(mechanisms)

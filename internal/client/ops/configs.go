@@ -14,14 +14,13 @@ import (
 // MinISRs returns min.insync.replicas by topic. It leaves out the topics on which the user lacks DescribeConfigs, and denial is the
 // error of the first.
 func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[string]int, denial, err error) {
-	resp, err := from.Request(ctx, ConfigsRequest(kmsg.ConfigResourceTypeTopic, names, "min.insync.replicas"))
+	resp, err := request(ctx, from, ConfigsRequest(kmsg.ConfigResourceTypeTopic, names, "min.insync.replicas"))
 	if err != nil {
 		return nil, nil, wrapError(err, "cannot read settings")
 	}
-	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
 	out = map[string]int{}
-	for i, r := range resources {
-		err := ConfigsError(resources[i : i+1])
+	for i, r := range resp.Resources {
+		err := ConfigsError(resp.Resources[i : i+1])
 		if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
 			denial = cmp.Or(denial, err)
 		} else if err != nil {
@@ -39,13 +38,12 @@ func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[
 // readMoveSettings sets Drained, DrainedKnown and ReassignmentRate. They stay zero if they cannot be read, because the user is
 // not authorized or the broker is Apache Kafka.
 func (s *State) readMoveSettings(ctx context.Context, newest kmsg.Requestor) error {
-	resp, err := newest.Request(ctx, ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{""}, metadata.DrainedBrokersKey, ReassignmentRateKey))
+	resp, err := request(ctx, newest, ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{""}, metadata.DrainedBrokersKey, ReassignmentRateKey))
 	if err != nil {
 		return wrapError(err, "cannot read which brokers are drained")
 	}
-	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
 	s.DrainedKnown = true
-	for _, r := range resources {
+	for _, r := range resp.Resources {
 		if r.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
 			s.DrainedKnown = false
 			return nil
@@ -61,7 +59,7 @@ func (s *State) readMoveSettings(ctx context.Context, newest kmsg.Requestor) err
 			}
 		}
 	}
-	return ConfigsError(resources)
+	return ConfigsError(resp.Resources)
 }
 
 // ConfigsError returns the first error in a DescribeConfigs response.

@@ -58,7 +58,7 @@ func (a *Admin) describeControllers(ctx context.Context, address string, timeout
 	defer cancel()
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType = controllerEndpoints
-	resp, err := request[*kmsg.DescribeClusterResponse](ctx, to, req)
+	resp, err := request(ctx, to, req)
 	if err == nil && resp.ErrorCode == 0 && resp.EndpointType != controllerEndpoints { // a broker that has only v0
 		resp.ErrorCode = kerr.MismatchedEndpointType.Code
 	}

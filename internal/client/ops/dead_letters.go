@@ -34,7 +34,7 @@ func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange
 	reject := func(format string, args ...any) error {
 		return fmt.Errorf("topic %s cannot take dead letters: %s", topic, fmt.Sprintf(format, args...))
 	}
-	versions, versionsErr := Request[*kmsg.ApiVersionsResponse](ctx, a, APIVersionsRequest())
+	versions, versionsErr := request(ctx, a.target, APIVersionsRequest())
 	hasDeadLetters := func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
 		return f.Name == "share.version" && f.MaxVersionLevel >= 2
 	}

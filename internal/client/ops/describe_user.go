@@ -108,15 +108,15 @@ func (u *UserDescription) addPassword(p facts.Password) {
 }
 
 func (u *UserDescription) askBrokers(ctx context.Context, client Client, brokers []int32) {
-	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) (b *facts.Broker, err error) {
-		if b, err = adminapi.SecurityFacts.Call(ctx, broker, adminapi.None{}); err != nil || b == nil {
+	reports, unreported := CollectReports(ctx, client, brokers, func(ctx context.Context, broker kmsg.Requestor, in adminapi.None) (b *facts.Broker, err error) {
+		if b, err = adminapi.SecurityFacts.Call(ctx, broker, in); err != nil || b == nil {
 			return new(facts.Broker), err
 		}
-		if b.Passwords, err = adminapi.Passwords.All(ctx, broker, adminapi.None{}); err == nil {
-			b.UserUses, err = adminapi.UserUses.All(ctx, broker, adminapi.None{})
+		if b.Passwords, err = adminapi.Passwords.All(ctx, broker, in); err == nil {
+			b.UserUses, err = adminapi.UserUses.All(ctx, broker, in)
 		}
 		return b, err
-	})
+	}, adminapi.None{})
 	u.noteUnseen("logins, groups and the age of passwords", unreported.Err())
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		b := reports[id]

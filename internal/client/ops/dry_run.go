@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
@@ -22,9 +20,7 @@ type DryRun struct {
 
 // ReadDryRun merges the reports of all brokers. It fails if one does not report, or is not in a dry run.
 func ReadDryRun(ctx context.Context, client Client, brokers []int32) (*DryRun, error) {
-	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) ([]statsapi.DryRunPart, error) {
-		return adminapi.DryRunDenials.All(ctx, broker, adminapi.None{})
-	})
+	reports, unreported := CollectReports(ctx, client, brokers, adminapi.DryRunDenials.All, adminapi.None{})
 	if err := unreported.Err(); err != nil {
 		return nil, err
 	}

@@ -53,6 +53,11 @@ func ResponseError(code int16, message *string, format string, args ...any) erro
 	return e
 }
 
+// requestError is [ResponseError] for a request that may also have failed without a response, with err.
+func requestError(err error, code int16, message *string, format string, args ...any) error {
+	return cmp.Or(wrapError(err, format, args...), ResponseError(code, message, format, args...))
+}
+
 // reject returns the [Error] of a check that has stopped an operation before its request.
 func reject(op, format string, args ...any) error {
 	return &Error{Op: op, Reason: fmt.Sprintf(format, args...)}

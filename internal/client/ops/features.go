@@ -26,11 +26,8 @@ func UpdateFeatures(ctx context.Context, client Client, changes []FeatureChange,
 		}
 		req.FeatureUpdates = append(req.FeatureUpdates, update)
 	}
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return wrapError(err, "cannot change features")
-	}
-	err = ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot change features")
+	resp, err := request(ctx, client, req)
+	err = requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot change features")
 	for _, r := range resp.Results { // v1 has an error code for each feature
 		err = cmp.Or(err, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature))
 	}

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -170,18 +171,10 @@ func (g *Group) orError(err error) (*Group, error) {
 }
 
 func (g *Group) describeClassic(ctx context.Context, client Client) error {
-	req := kmsg.NewPtrDescribeGroupsRequest()
-	req.Groups = []string{g.ID}
-	resp, coordinator, err := requestForGroup[*kmsg.DescribeGroupsResponse](ctx, client, req)
-	if err != nil {
-		return err
-	}
-	if len(resp.Groups) == 0 {
-		return errNoResponse
-	}
+	resp, coordinator, err := requestShard(ctx, client, &kmsg.DescribeGroupsRequest{Groups: []string{g.ID}})
 	g.Coordinator = coordinator
-	d := &resp.Groups[0]
-	if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
+	d, err := only(resp.Groups, err)
+	if err := cmp.Or(err, kerr.ErrorForCode(d.ErrorCode)); err != nil {
 		return err
 	}
 	g.Type = ClassicGroup
@@ -206,17 +199,9 @@ func (g *Group) describeClassic(ctx context.Context, client Client) error {
 }
 
 func (g *Group) describeConsumer(ctx context.Context, client Client) error {
-	req := kmsg.NewPtrConsumerGroupDescribeRequest()
-	req.Groups = []string{g.ID}
-	resp, err := requestIfSupported[*kmsg.ConsumerGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
-	if err != nil {
-		return err
-	}
-	if len(resp.Groups) == 0 {
-		return errNoResponse
-	}
-	d := &resp.Groups[0]
-	if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
+	resp, err := requestIfSupported(ctx, client, g.Coordinator.NodeID, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{g.ID}})
+	d, err := only(resp.Groups, err)
+	if err := cmp.Or(err, kerr.ErrorForCode(d.ErrorCode)); err != nil {
 		return err
 	}
 	g.setType(ConsumerGroup, d.State, d.AssignorName)
@@ -238,17 +223,9 @@ func (g *Group) describeConsumer(ctx context.Context, client Client) error {
 }
 
 func (g *Group) describeShare(ctx context.Context, client Client) error {
-	req := kmsg.NewPtrShareGroupDescribeRequest()
-	req.GroupIDs = []string{g.ID}
-	resp, err := requestIfSupported[*kmsg.ShareGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
-	if err != nil {
-		return err
-	}
-	if len(resp.Groups) == 0 {
-		return errNoResponse
-	}
-	d := &resp.Groups[0]
-	if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
+	resp, err := requestIfSupported(ctx, client, g.Coordinator.NodeID, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{g.ID}})
+	d, err := only(resp.Groups, err)
+	if err := cmp.Or(err, kerr.ErrorForCode(d.ErrorCode)); err != nil {
 		return err
 	}
 	g.setType(ShareGroup, d.GroupState, d.Assignor)
@@ -264,17 +241,9 @@ func (g *Group) describeShare(ctx context.Context, client Client) error {
 }
 
 func (g *Group) describeStreams(ctx context.Context, client Client) error {
-	req := kmsg.NewPtrStreamsGroupDescribeRequest()
-	req.Groups = []string{g.ID}
-	resp, err := requestIfSupported[*kmsg.StreamsGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
-	if err != nil {
-		return err
-	}
-	if len(resp.Groups) == 0 {
-		return errNoResponse
-	}
-	d := &resp.Groups[0]
-	if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
+	resp, err := requestIfSupported(ctx, client, g.Coordinator.NodeID, &kmsg.StreamsGroupDescribeRequest{Groups: []string{g.ID}})
+	d, err := only(resp.Groups, err)
+	if err := cmp.Or(err, kerr.ErrorForCode(d.ErrorCode)); err != nil {
 		return err
 	}
 	g.setType(StreamsGroup, d.State, orEmpty(d.AssignorName))

@@ -29,7 +29,7 @@ func ReadGroupHistory(ctx context.Context, coordinator kmsg.Requestor, id string
 
 // AddGroupHistory fills in the history of a group that [Admin.DescribeGroup] has returned.
 func (a *Admin) AddGroupHistory(ctx context.Context, d *GroupDescription) {
-	d.GroupHistory = ReadGroupHistory(ctx, timedRequestor{a.AsClient(), d.coordinatorID, BrokerTimeout}, d.Group)
+	d.GroupHistory = ReadGroupHistory(ctx, Timed(AtBroker(a.AsClient(), d.coordinatorID), BrokerTimeout), d.Group)
 }
 
 // AddGroupActivity adds the members' principals, and what they have fetched or acquired. These stay unknown if the coordinator
@@ -38,7 +38,7 @@ func (a *Admin) AddGroupActivity(ctx context.Context, d *GroupDescription) {
 	if len(d.Members) == 0 {
 		return
 	}
-	activity, err := adminapi.DescribeGroupActivity.Call(ctx, timedRequestor{a.AsClient(), d.coordinatorID, 2 * BrokerTimeout}, adminapi.Group{ID: d.Group})
+	activity, err := adminapi.DescribeGroupActivity.Call(ctx, Timed(AtBroker(a.AsClient(), d.coordinatorID), 2*BrokerTimeout), adminapi.Group{ID: d.Group})
 	if err != nil {
 		return
 	}

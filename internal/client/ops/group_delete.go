@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -43,8 +42,7 @@ func PlanGroupDeletion(ctx context.Context, client Client, ids ...string) *Group
 			}
 		}
 		if err != nil {
-			plan.Warnings = append(plan.Warnings,
-				Warning{Kind: WarnUnknownOffsets, Subject: deleted.ID, Text: fmt.Sprintf("not all offsets of group %s are known: %v", deleted.ID, err)})
+			plan.Warnings = append(plan.Warnings, notice(WarnUnknownOffsets, deleted.ID, "not all offsets of group %s are known: %v", deleted.ID, err))
 		}
 		plan.Groups = append(plan.Groups, deleted)
 		effects = append(effects, Effect{deleted.ID, "delete group " + deleted.ID})
@@ -55,11 +53,7 @@ func PlanGroupDeletion(ctx context.Context, client Client, ids ...string) *Group
 
 // findShareGroups returns a group for each id. Only the share groups among them have their type.
 func findShareGroups(ctx context.Context, client Client, ids []string) (groups []Group) {
-	timeout := BrokerTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = min(timeout, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, min(BrokerTimeout, timeForDetails(ctx)))
 	defer cancel()
 	shares, _ := ListGroups(ctx, client, nil, []string{ShareGroup}) // a broker that does not respond deletes no group either
 	for _, id := range ids {
@@ -72,14 +66,12 @@ func findShareGroups(ctx context.Context, client Client, ids []string) (groups [
 	return groups
 }
 
-func deleteGroups(ctx context.Context, client Client, ids []string) (errs []error) {
+func deleteGroups(ctx context.Context, client Client, ids []string) []error {
 	results := map[string]error{}
 	for _, id := range ids {
 		results[id] = errNoResponse
 	}
-	req := kmsg.NewPtrDeleteGroupsRequest()
-	req.Groups = ids
-	for _, shard := range client.RequestSharded(ctx, req) {
+	for _, shard := range client.RequestSharded(ctx, &kmsg.DeleteGroupsRequest{Groups: ids}) {
 		if shard.Err != nil {
 			for _, id := range shard.Req.(*kmsg.DeleteGroupsRequest).Groups {
 				results[id] = shard.Err
@@ -90,10 +82,7 @@ func deleteGroups(ctx context.Context, client Client, ids []string) (errs []erro
 			results[g.Group] = kerr.ErrorForCode(g.ErrorCode)
 		}
 	}
-	for _, id := range ids {
-		errs = append(errs, wrapError(results[id], "cannot delete group %s", id))
-	}
-	return errs
+	return mapSlice(ids, func(id string) error { return wrapError(results[id], "cannot delete group %s", id) })
 }
 
 // PlanOffsetDeletion returns the plan that deletes the committed offsets of a group, with one effect for each partition, in their
@@ -110,14 +99,10 @@ func PlanOffsetDeletion(group string, partitions []protocol.TopicPartition) *Pla
 		t.Partitions = append(t.Partitions, kmsg.OffsetDeleteRequestTopicPartition{Partition: name.Partition})
 		effects = append(effects, Effect{group, fmt.Sprintf("delete the offset of group %s in %s", group, name)})
 	}
-	plan := &Plan{}
-	plan.addStep(effects, func(ctx context.Context, client Client) (errs []error) {
-		resp, _, err := requestForGroup[*kmsg.OffsetDeleteResponse](ctx, client, req)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
-		}
-		if err != nil {
-			return slices.Repeat([]error{wrapError(err, "cannot delete offsets of group %s", group)}, len(partitions))
+	return NewPlan(effects, func(ctx context.Context, client Client) []error {
+		resp, _, err := requestShard(ctx, client, req)
+		if err := requestError(err, resp.ErrorCode, nil, "cannot delete offsets of group %s", group); err != nil {
+			return slices.Repeat([]error{err}, len(partitions))
 		}
 		results := map[protocol.TopicPartition]error{}
 		for _, t := range resp.Topics {
@@ -125,10 +110,6 @@ func PlanOffsetDeletion(group string, partitions []protocol.TopicPartition) *Pla
 				results[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = kerr.ErrorForCode(p.ErrorCode)
 			}
 		}
-		for _, name := range partitions {
-			errs = append(errs, partitionError("delete", group, name, results))
-		}
-		return errs
+		return mapSlice(partitions, func(name protocol.TopicPartition) error { return partitionError("delete", group, name, results) })
 	})
-	return plan
 }

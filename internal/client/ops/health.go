@@ -15,27 +15,21 @@ import (
 
 // ReadIncidents asks brokers for their open incidents. A broker of Apache Kafka has none, and is in neither result.
 func ReadIncidents(ctx context.Context, client Client, brokers []int32) (map[int32][]incident.Incident, Unreported) {
-	lists, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) ([]incident.Incident, error) {
-		return adminapi.Incidents.All(ctx, broker, adminapi.None{})
-	})
+	lists, unreported := CollectReports(ctx, client, brokers, adminapi.Incidents.All, adminapi.None{})
 	maps.DeleteFunc(unreported, func(_ int32, err error) bool { return errors.Is(err, adminapi.ErrNotSupported) })
 	return lists, unreported
 }
 
 // ReadNotices returns the applications whose notices concern a subject, as far as the brokers report them.
 func ReadNotices(ctx context.Context, client Client, brokers []int32, subject incident.Subject) []incident.Application {
-	lists, _ := collectReports(client, brokers, func(broker kmsg.Requestor) ([]incident.Incident, error) {
-		return adminapi.Notices.All(ctx, broker, subject)
-	})
+	lists, _ := CollectReports(ctx, client, brokers, adminapi.Notices.All, subject)
 	applications, _ := incident.ByApplication(incident.Merge(lists))
 	return applications
 }
 
 // FindSilent returns the brokers that do not respond. It needs no permission.
 func FindSilent(ctx context.Context, client Client, brokers []int32) Unreported {
-	_, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) (*statsapi.Response, error) {
-		return adminapi.Statistics.Call(ctx, broker, statsapi.Question{})
-	})
+	_, unreported := CollectReports(ctx, client, brokers, adminapi.Statistics.Call, statsapi.Question{})
 	maps.DeleteFunc(unreported, func(_ int32, err error) bool { return errors.Is(err, adminapi.ErrNotSupported) })
 	return unreported
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
@@ -40,14 +42,14 @@ func ReadLagSeconds(ctx context.Context, client Client, groups ...*GroupOffsets)
 	for leader, positions := range byLeader {
 		offsets := slices.Collect(maps.Keys(positions))
 		for part := range slices.Chunk(offsets, max(adminapi.MaxLogOffsets, len(offsets)/lagRequestsInFlight+1)) {
-			asking.Go(func() { _ = askLagSeconds(ctx, timedRequestor{client, leader, 2 * BrokerTimeout}, part, positions) })
+			asking.Go(func() { _ = askLagSeconds(ctx, Timed(AtBroker(client, leader), 2*BrokerTimeout), part, positions) })
 		}
 	}
 	asking.Wait()
 }
 
 // askLagSeconds fills in the positions at some offsets, until a request fails.
-func askLagSeconds(ctx context.Context, leader timedRequestor, all []adminapi.LogOffset, positions map[adminapi.LogOffset][]*Position) (err error) {
+func askLagSeconds(ctx context.Context, leader kmsg.Requestor, all []adminapi.LogOffset, positions map[adminapi.LogOffset][]*Position) (err error) {
 	defer fault.Recover(&err)
 	for offsets := range slices.Chunk(all, adminapi.MaxLogOffsets) {
 		seconds, err := adminapi.LagSeconds.Call(ctx, leader, adminapi.LogOffsets{Offsets: offsets})

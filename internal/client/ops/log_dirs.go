@@ -15,9 +15,7 @@ type LogDirs map[int32][]kmsg.DescribeLogDirsResponseDir
 // ReadLogDirs asks brokers for their data directories, with the replicas of some partitions. A nil set means all partitions, and an
 // empty one none. Only the rejection of a broker is an [Error].
 func ReadLogDirs(ctx context.Context, client Client, brokers []int32, partitions kadm.TopicsSet) (LogDirs, Unreported) {
-	return collectReports(client, brokers, func(broker kmsg.Requestor) ([]kmsg.DescribeLogDirsResponseDir, error) {
-		return describeLogDirs(ctx, broker, partitions)
-	})
+	return CollectReports(ctx, client, brokers, describeLogDirs, partitions)
 }
 
 func describeLogDirs(ctx context.Context, broker kmsg.Requestor, partitions kadm.TopicsSet) ([]kmsg.DescribeLogDirsResponseDir, error) {

@@ -20,13 +20,13 @@ func metadataRequest(names ...string) *kmsg.MetadataRequest {
 
 // ListBrokers returns metadata without topics. It has the brokers that are not fenced.
 func ListBrokers(ctx context.Context, from kmsg.Requestor) (*kmsg.MetadataResponse, error) {
-	return request[*kmsg.MetadataResponse](ctx, from, metadataRequest())
+	return request(ctx, from, metadataRequest())
 }
 
 // BrokerIDs returns the ids of the brokers of [ListBrokers].
 func BrokerIDs(ctx context.Context, from kmsg.Requestor) ([]int32, error) {
 	m, err := ListBrokers(ctx, from)
-	return brokerIDsOf(orZero(m)), err
+	return brokerIDsOf(m), err
 }
 
 func brokerIDsOf(m *kmsg.MetadataResponse) []int32 {
@@ -37,20 +37,16 @@ func brokerIDsOf(m *kmsg.MetadataResponse) []int32 {
 func DescribeCluster(ctx context.Context, from kmsg.Requestor) (*kmsg.DescribeClusterResponse, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType, req.IncludeFencedBrokers = 1, true
-	resp, err := req.RequestWith(ctx, from)
-	if err != nil {
-		return nil, wrapError(err, "cannot list brokers")
-	}
-	return resp, ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list brokers")
+	resp, err := request(ctx, from, req)
+	return resp, requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot list brokers")
 }
 
 // allTopics asks for the metadata of all topics.
 func allTopics(ctx context.Context, from kmsg.Requestor) (*kmsg.MetadataResponse, error) {
-	resp, err := from.Request(ctx, kmsg.NewPtrMetadataRequest())
+	m, err := request(ctx, from, kmsg.NewPtrMetadataRequest())
 	if err != nil {
 		return nil, wrapError(err, "cannot list topics")
 	}
-	m := resp.(*kmsg.MetadataResponse)
 	for _, t := range m.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil || t.Topic == nil {
 			return nil, wrapError(cmp.Or(err, errNoResponse), "cannot read a topic")
@@ -64,8 +60,8 @@ func LookUpTopics(ctx context.Context, from kmsg.Requestor, names []string) ([]k
 	if len(names) == 0 {
 		return nil, nil
 	}
-	resp, err := request[*kmsg.MetadataResponse](ctx, from, metadataRequest(names...))
-	return orZero(resp).Topics, err
+	resp, err := request(ctx, from, metadataRequest(names...))
+	return resp.Topics, err
 }
 
 // LookUpTopic returns the metadata of a topic, or its error code as the error. With mayCreate, the broker may create the topic
@@ -73,14 +69,9 @@ func LookUpTopics(ctx context.Context, from kmsg.Requestor, names []string) ([]k
 func LookUpTopic(ctx context.Context, from kmsg.Requestor, name string, mayCreate bool) (*kmsg.MetadataResponseTopic, error) {
 	req := metadataRequest(name)
 	req.AllowAutoTopicCreation = mayCreate
-	resp, err := req.RequestWith(ctx, from)
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Topics) != 1 {
-		return nil, errNoResponse
-	}
-	return &resp.Topics[0], kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	resp, err := request(ctx, from, req)
+	t, err := only(resp.Topics, err)
+	return &t, cmp.Or(err, kerr.ErrorForCode(t.ErrorCode))
 }
 
 // PartitionsOf returns all partitions of the topics. It leaves out topics that do not exist.

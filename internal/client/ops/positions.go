@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 )
 
@@ -20,9 +18,7 @@ func DescribeGroupsBeyond(ctx context.Context, client Client, question adminapi.
 	if err != nil {
 		return []string{warning + err.Error()}
 	}
-	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) ([]adminapi.GroupNote, error) {
-		return adminapi.GroupsBeyondEnds.All(ctx, broker, question)
-	})
+	reports, unreported := CollectReports(ctx, client, brokers, adminapi.GroupsBeyondEnds.All, question)
 	for _, notes := range reports {
 		for _, n := range notes {
 			lines = append(lines, n.Text)

@@ -37,13 +37,8 @@ func ReadQuorum(ctx context.Context, client Client) (*Quorum, error) {
 	topic.Topic = "__cluster_metadata"
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
-	shards := client.RequestSharded(ctx, req)
-	if len(shards) == 0 {
-		return nil, errNoResponse
-	}
-	resp, _ := shards[0].Resp.(*kmsg.DescribeQuorumResponse)
-	err := shards[0].Err
-	switch asked := shards[0].Meta.NodeID; {
+	resp, from, err := requestShard(ctx, client, req)
+	switch asked := from.NodeID; {
 	case err == nil:
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	case asked == -1: // the brokers know no controller, as during an election on ZooKeeper; the client's own error has no code

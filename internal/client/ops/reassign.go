@@ -42,21 +42,14 @@ func (c *Cluster) Reassign(ctx context.Context, moves []Move) error {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		req.TimeoutMillis = c.timeoutMs
 		for _, m := range some {
-			p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-			p.Partition, p.Replicas = m.Partition, m.To
 			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
-				t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-				t.Topic = m.Topic
-				req.Topics = append(req.Topics, t)
+				req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: m.Topic})
 			}
 			t := &req.Topics[len(req.Topics)-1]
-			t.Partitions = append(t.Partitions, p)
+			t.Partitions = append(t.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: m.Partition, Replicas: m.To})
 		}
-		resp, err := request[*kmsg.AlterPartitionAssignmentsResponse](ctx, c.client, req)
-		if err != nil {
-			return wrapError(err, "cannot reassign partitions")
-		}
-		if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot reassign partitions"); err != nil {
+		resp, err := request(ctx, c.client, req)
+		if err := requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot reassign partitions"); err != nil {
 			return err
 		}
 		for _, t := range resp.Topics {
@@ -86,11 +79,8 @@ func ListReassignments(ctx context.Context, client Client) (map[protocol.TopicPa
 }
 
 func listReassignments(ctx context.Context, from kmsg.Requestor, timeoutMs int32) (map[protocol.TopicPartition]Reassignment, error) {
-	resp, err := (&kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: timeoutMs}).RequestWith(ctx, from)
-	if err != nil {
-		return nil, wrapError(err, "cannot list reassignments")
-	}
-	if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments"); err != nil {
+	resp, err := request(ctx, from, &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: timeoutMs})
+	if err := requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments"); err != nil {
 		return nil, err
 	}
 	moving := map[protocol.TopicPartition]Reassignment{}
@@ -111,19 +101,14 @@ func (c *Cluster) Elect(ctx context.Context, kind int8, partitions []protocol.To
 		req.ElectionType, req.TimeoutMillis = kind, c.timeoutMs
 		for _, p := range some {
 			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
-				t := kmsg.NewElectLeadersRequestTopic()
-				t.Topic = p.Topic
-				req.Topics = append(req.Topics, t)
+				req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: p.Topic})
 			}
 			t := &req.Topics[len(req.Topics)-1]
 			t.Partitions = append(t.Partitions, p.Partition)
 		}
-		resp, err := request[*kmsg.ElectLeadersResponse](ctx, c.client, req)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
-		}
-		if err != nil {
-			return wrapError(err, "cannot elect leaders")
+		resp, err := request(ctx, c.client, req)
+		if err := requestError(err, resp.ErrorCode, nil, "cannot elect leaders"); err != nil {
+			return err
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {

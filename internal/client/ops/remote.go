@@ -14,7 +14,7 @@ import (
 // RemoteSummaries returns a summary of each tiered topic's data in the object store, by topic name. A broker of Apache Kafka does not
 // support the call; the map is then empty, and there is no error.
 func RemoteSummaries(ctx context.Context, broker kmsg.Requestor, topics []string) (map[string]*metadata.RemoteSummary, error) {
-	all, err := callForTopics(ctx, broker, adminapi.RemoteSummaries, topics)
+	all, err := forAnyTopics(adminapi.RemoteSummaries)(ctx, broker, topics)
 	if errors.Is(err, adminapi.ErrNotSupported) {
 		return all, nil
 	}

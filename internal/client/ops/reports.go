@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -27,20 +26,6 @@ func (u Unreported) Err() error {
 	return fmt.Errorf("no report from %s %s: %w", Plural(len(ids), "broker"), FormatIDs(ids), u[ids[0]])
 }
 
-// timedRequestor sends requests to one broker, and limits the wait for each.
-type timedRequestor struct {
-	client  Client
-	id      int32
-	timeout time.Duration
-}
-
-// Request implements kmsg.Requestor.
-func (r timedRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	return r.client.RequestBroker(ctx, r.id, req)
-}
-
 // AskEach calls ask for all brokers at once, so that one that hangs delays no other. It returns a result and an error for each
 // broker, in their order. A panic becomes the error of its broker, because the console calls this inside a node.
 func AskEach[B, T any](brokers []B, ask func(B) (T, error)) ([]T, []error) {
@@ -56,9 +41,11 @@ func AskEach[B, T any](brokers []B, ask func(B) (T, error)) ([]T, []error) {
 	return results, errs
 }
 
-// collectReports is [AskEach] with a [BrokerTimeout] for each request. Each broker is in one of the two results.
-func collectReports[T any](client Client, brokers []int32, ask func(kmsg.Requestor) (T, error)) (map[int32]T, Unreported) {
-	results, errs := AskEach(brokers, func(id int32) (T, error) { return ask(timedRequestor{client, id, BrokerTimeout}) })
+// CollectReports is [AskEach] for a call such as a method of package adminapi, with a [BrokerTimeout] for each request. Each broker
+// is in one of the two results.
+func CollectReports[In, T any](ctx context.Context, client Client, brokers []int32, call func(context.Context, kmsg.Requestor, In) (T, error),
+	in In) (map[int32]T, Unreported) {
+	results, errs := AskEach(brokers, func(id int32) (T, error) { return call(ctx, Timed(AtBroker(client, id), BrokerTimeout), in) })
 	reports, unreported := map[int32]T{}, Unreported{}
 	for i, id := range brokers {
 		if errs[i] != nil {
@@ -87,17 +74,18 @@ func AskLive[T any](c *Cluster, brokers []Broker, ask func(kmsg.Requestor) (T, e
 	})
 }
 
-// callForTopics calls a method for any number of topics, in as many requests as they need. After an error it returns the
-// results so far.
-func callForTopics[T any](ctx context.Context, broker kmsg.Requestor, method adminapi.Method[adminapi.Topics, map[string]T],
-	topics []string) (map[string]T, error) {
-	all := map[string]T{}
-	for names := range slices.Chunk(topics, adminapi.MaxTopics) {
-		some, err := method.Call(ctx, broker, adminapi.Topics{Names: names})
-		if err != nil {
-			return all, err
+// forAnyTopics returns a call of a method for any number of topics, in as many requests as they need. After an error the call returns
+// the results so far.
+func forAnyTopics[T any](method adminapi.Method[adminapi.Topics, map[string]T]) func(context.Context, kmsg.Requestor, []string) (map[string]T, error) {
+	return func(ctx context.Context, broker kmsg.Requestor, topics []string) (map[string]T, error) {
+		all := map[string]T{}
+		for names := range slices.Chunk(topics, adminapi.MaxTopics) {
+			some, err := method.Call(ctx, broker, adminapi.Topics{Names: names})
+			if err != nil {
+				return all, err
+			}
+			maps.Copy(all, some)
 		}
-		maps.Copy(all, some)
+		return all, nil
 	}
-	return all, nil
 }

@@ -119,8 +119,8 @@ func PlanReset(ctx context.Context, client Client, g *Group, r Reset) (*ResetPla
 		effects = append(effects, Effect{g.ID, fmt.Sprintf("move group %s to offset %d of %s", g.ID, change.Offset, name)})
 	}
 	if skipped > 0 {
-		plan.Warnings = append(plan.Warnings, Warning{Kind: WarnSkipsRecords, Subject: g.ID,
-			Text: fmt.Sprintf("group %s skips up to %s that it has not read", g.ID, FormatCount(int(skipped), "record"))})
+		plan.Warnings = append(plan.Warnings, notice(WarnSkipsRecords, g.ID,
+			"group %s skips up to %s that it has not read", g.ID, FormatCount(int(skipped), "record")))
 	}
 	plan.addStep(effects, func(ctx context.Context, client Client) (errs []error) {
 		if err := RejectMembers(g); err != nil {
@@ -129,7 +129,7 @@ func PlanReset(ctx context.Context, client Client, g *Group, r Reset) (*ResetPla
 		if g.Type == ShareGroup {
 			return setShareOffsets(ctx, client, g.ID, plan.Changes)
 		}
-		for _, part := range SplitCommit(g.ID, plan.Changes) {
+		for _, part := range splitCommit(g.ID, plan.Changes) {
 			errs = append(errs, commitOnce(ctx, client, g.ID, part)...)
 		}
 		return errs
@@ -209,12 +209,9 @@ func setShareOffsets(ctx context.Context, client Client, group string, changes [
 	for topic, partitions := range byTopic {
 		req.Topics = append(req.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic, Partitions: partitions})
 	}
-	resp, _, err := requestForGroup[*kmsg.AlterShareGroupOffsetsResponse](ctx, client, req)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return slices.Repeat([]error{wrapError(err, "cannot set the offsets of share group %s", group)}, len(changes))
+	resp, _, err := requestShard(ctx, client, req)
+	if err := requestError(err, resp.ErrorCode, nil, "cannot set the offsets of share group %s", group); err != nil {
+		return slices.Repeat([]error{err}, len(changes))
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
@@ -231,9 +228,9 @@ const (
 	offsetRecordBytes = 160
 )
 
-// SplitCommit divides offsets into parts that a coordinator takes. It writes a commit as one batch, and rejects a larger one with
+// splitCommit divides offsets into parts that a coordinator takes. It writes a commit as one batch, and rejects a larger one with
 // INVALID_COMMIT_OFFSET_SIZE. A part has 1,500 to 6,000 offsets, depending on the lengths of the names.
-func SplitCommit(group string, changes []OffsetChange) (parts [][]OffsetChange) {
+func splitCommit(group string, changes []OffsetChange) (parts [][]OffsetChange) {
 	first, size := 0, 0
 	for i, c := range changes {
 		bytes := len(group) + len(c.Topic) + offsetRecordBytes
@@ -282,7 +279,7 @@ func commitOnce(ctx context.Context, client Client, group string, changes []Offs
 		req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: name, TopicID: t.TopicID, Partitions: byTopic[name]})
 	}
 	if len(req.Topics) > 0 {
-		resp, _, err := requestForGroup[*kmsg.OffsetCommitResponse](ctx, client, req)
+		resp, _, err := requestShard(ctx, client, req)
 		if err != nil {
 			return failAll(err)
 		}
@@ -295,11 +292,10 @@ func commitOnce(ctx context.Context, client Client, group string, changes []Offs
 	return commitErrors(group, changes, results)
 }
 
-func commitErrors(group string, changes []OffsetChange, results map[protocol.TopicPartition]error) (errs []error) {
-	for _, c := range changes {
-		errs = append(errs, partitionError("commit", group, protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}, results))
-	}
-	return errs
+func commitErrors(group string, changes []OffsetChange, results map[protocol.TopicPartition]error) []error {
+	return mapSlice(changes, func(c OffsetChange) error {
+		return partitionError("commit", group, protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}, results)
+	})
 }
 
 // partitionError returns the result of a change of one offset. A partition that is missing from the response is no success.

@@ -27,20 +27,8 @@ func (a *Admin) PreviewTopic(ctx context.Context, name string, partitions int32,
 // CommitWithMetadata commits offsets of one topic for a group without members. Unlike a reset, it keeps the metadata that the
 // group's consumers have stored with them.
 func (a *Admin) CommitWithMetadata(ctx context.Context, group, topic string, byPartition map[int32]kadm.Offset) error {
-	var all []OffsetChange
-	for partition := range byPartition {
-		all = append(all, OffsetChange{Topic: topic, Partition: partition})
-	}
-	for _, part := range SplitCommit(group, all) {
-		var some kadm.Offsets
-		for _, c := range part {
-			some.Add(byPartition[c.Partition])
-		}
-		if err := a.CommitAllOffsets(ctx, group, some); err != nil {
-			return wrapError(err, "cannot commit the offsets of group %s in %s", group, topic)
-		}
-	}
-	return nil
+	err := CommitWithoutMember(ctx, a.Client, group, kadm.Offsets{topic: byPartition})
+	return wrapError(err, "cannot commit the offsets of group %s in %s", group, topic)
 }
 
 // ImportSchema registers a version that has its id already. version is the body of the request, and has that id too. The subject is

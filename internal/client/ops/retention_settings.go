@@ -160,7 +160,7 @@ func readRetentionChanges(ctx context.Context, client Client, edits []ConfigEdit
 	if slices.ContainsFunc(ofBrokers, ConfigEdit.canLoseRecords) {
 		req.Topics = nil // all
 	}
-	m, err := request[*kmsg.MetadataResponse](ctx, client, req)
+	m, err := request(ctx, client, req)
 	if err != nil {
 		return nil, nil, wrapError(err, "cannot list topics")
 	}
@@ -263,9 +263,6 @@ func describeAt(ctx context.Context, client Client, broker int32, kind kmsg.Conf
 	keys ...string) ([]kmsg.DescribeConfigsResponseResource, error) {
 	req := ConfigsRequest(kind, names, keys...)
 	req.IncludeSynonyms = true
-	resp, err := client.RequestBroker(ctx, broker, req)
-	if err != nil {
-		return nil, err
-	}
-	return resp.(*kmsg.DescribeConfigsResponse).Resources, nil
+	resp, err := request(ctx, AtBroker(client, broker), req)
+	return resp.Resources, err
 }

@@ -7,17 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 )
 
 // ListClients returns the clients of the brokers whose name or software contains a text, the busiest first.
 func ListClients(ctx context.Context, client Client, brokers []int32, text string) ([]trafficapi.Client, Unreported) {
-	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) ([]trafficapi.Client, error) {
-		return adminapi.Clients.All(ctx, broker, adminapi.None{})
-	})
+	reports, unreported := CollectReports(ctx, client, brokers, adminapi.Clients.All, adminapi.None{})
 	var rows []trafficapi.Client
 	for _, id := range brokers {
 		rows = append(rows, reports[id]...)
@@ -27,9 +23,7 @@ func ListClients(ctx context.Context, client Client, brokers []int32, text strin
 
 // TopicTraffic returns the reports of the brokers, by topic.
 func TopicTraffic(ctx context.Context, client Client, brokers []int32, topics []string) (map[string]trafficapi.Reports, Unreported) {
-	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) (map[string]trafficapi.Topic, error) {
-		return callForTopics(ctx, broker, adminapi.TopicTraffic, topics)
-	})
+	reports, unreported := CollectReports(ctx, client, brokers, forAnyTopics(adminapi.TopicTraffic), topics)
 	byTopic := map[string]trafficapi.Reports{}
 	for id, report := range reports {
 		for name, t := range report {

@@ -79,9 +79,7 @@ type TopicUsers adminapi.TopicUsers
 
 // FindUsers returns the users of those of the topics that exist.
 func FindUsers(ctx context.Context, client Client, brokers []int32, topics []string) (map[string]TopicUsers, Unreported) {
-	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) (map[string]adminapi.TopicUsers, error) {
-		return callForTopics(ctx, broker, adminapi.UsersOfTopics, topics)
-	})
+	reports, unreported := CollectReports(ctx, client, brokers, forAnyTopics(adminapi.UsersOfTopics), topics)
 	sums := map[string]TopicUsers{}
 	for _, report := range reports {
 		for name, u := range report {
@@ -163,9 +161,7 @@ func FormatClient(n trafficapi.Name) string {
 
 // KeptPositions returns where the groups continue if a deleted topic comes back, sorted by group.
 func KeptPositions(ctx context.Context, client Client, brokers []int32, id string) ([]adminapi.KeptPosition, Unreported) {
-	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) ([]adminapi.KeptPosition, error) {
-		return adminapi.KeptPositions.All(ctx, broker, adminapi.DeletedTopicID{ID: id})
-	})
+	reports, unreported := CollectReports(ctx, client, brokers, adminapi.KeptPositions.All, adminapi.DeletedTopicID{ID: id})
 	all := []adminapi.KeptPosition{}
 	for _, report := range reports {
 		all = append(all, report...)

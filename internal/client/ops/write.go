@@ -105,21 +105,15 @@ func writeBatch(ctx context.Context, client Client, leader int32, to kmsg.Produc
 	to.Partitions = []kmsg.ProduceRequestTopicPartition{{Partition: name.Partition, Records: encoded}}
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis, req.Topics = -1, int32(writeTimeout.Milliseconds()), []kmsg.ProduceRequestTopic{to}
-	resp, err := client.RequestBroker(ctx, leader, req)
-	if err != nil {
-		return wrapError(err, "cannot write to %s", name)
-	}
-	topics := resp.(*kmsg.ProduceResponse).Topics
-	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-		return wrapError(errNoResponse, "cannot write to %s", name)
-	}
-	result := &topics[0].Partitions[0]
+	resp, err := request(ctx, AtBroker(client, leader), req)
+	topic, err := only(resp.Topics, err)
+	result, err := only(topic.Partitions, err)
 	if result.ErrorCode == kerr.NotLeaderForPartition.Code {
 		// A leader that is replaced while it waits for its followers also responds so, and its successor may have the records.
 		// Without its code, the error does not count as a rejection.
 		return wrapError(errors.New("the partition has got another leader"), "cannot write to %s", name)
 	}
-	if err := ResponseError(result.ErrorCode, result.ErrorMessage, "cannot write to %s", name); err != nil {
+	if err := requestError(err, result.ErrorCode, result.ErrorMessage, "cannot write to %s", name); err != nil {
 		return err
 	}
 	for i, r := range batch {
