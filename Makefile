@@ -40,7 +40,7 @@ test: ## tier 1: needs only Go, and no root; skips unchanged packages, unless TE
 	cd testbroker && $(GO_TEST) $(TEST) $(TEST_FLAGS) ./...
 
 # The tests in ALONE measure latencies. Those of deploy mostly wait, so the chart's run beside them.
-ALONE := tests/faults/robustness
+ALONE := tests/faults/overload
 
 test-peers: tools test-race ## tier 2: with Java, Python, Kerberos, ZooKeeper, images; needs root or sudo
 	tests/tier.sh run peers $(addprefix :!,$(ALONE) $(RACE_FOLDERS) deploy) -- $(GO_TEST) $(TEST) -tags peers -timeout 1h

@@ -16,6 +16,6 @@
 // Most pools also have a reserve, which is never lent to another pool. Work in one pool often waits for work in another: for
 // example, a write waits for the fetch of a follower. Without reserves, the writes could take the memory that this fetch needs.
 //
-// The package reads no statistics of the Go runtime, so several nodes can run in one process. TestAllPoolsFull in
-// tests/faults/budget checks that a node stays within its limit when all pools are full.
+// The package reads no statistics of the Go runtime, so several nodes can run in one process. TestOverload in
+// tests/faults/overload checks that a node stays within its limit when all pools are full.
 package mempool

@@ -8,9 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // transactionRecords is how many records a peer copies in transactions.

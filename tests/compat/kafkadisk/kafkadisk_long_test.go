@@ -1,7 +1,23 @@
 //go:build long
 
-// Package kafkadisk proves that our data directories are Apache Kafka's and Apache's are
-// ours. It fills a broker with all that leaves traces on disk (every codec, idempotent
+package kafkadisk
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
+)
+
+var seed = flag.Int64("seed", 1, "seed of the moments of the kills")
+
+// TestDataDirectories fills a broker with all that leaves traces on disk (every codec, idempotent
 // producers, compaction, tombstones, deleted records, committed offsets, topic configs,
 // kill -9 under load), stops it, and then
 //
@@ -18,26 +34,6 @@
 // committed offsets of groups.
 //
 //	go test -tags peers,long -v ./tests/compat/kafkadisk -run TestDataDirectories/ours/dump
-package kafkadisk
-
-import (
-	"context"
-	"flag"
-	"fmt"
-	"os"
-	"path/filepath"
-	"testing"
-	"time"
-
-	"github.com/barnabas-broker/barnabas/internal/testkit"
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
-)
-
-const waitTimeout = 3 * time.Minute
-
-var seed = flag.Int64("seed", 1, "seed of the moments of the kills")
-
 func TestDataDirectories(t *testing.T) {
 	testkit.DrawSeed(t, "seed")
 	cache := peers.CacheFor(t)

@@ -93,23 +93,6 @@ func load(ctx context.Context, b *peers.Broker, seed int64) error {
 	return nil
 }
 
-func dial(addr string, opts ...kgo.Opt) (*kadm.Client, func(), error) {
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(addr),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
-		kgo.MetadataMinAge(50 * time.Millisecond)}, opts...)...)
-	if err != nil {
-		return nil, nil, err
-	}
-	return kadm.NewClient(client), client.Close, nil
-}
-
-func create(ctx context.Context, admin *kadm.Client, topic string, partitions int32, configs map[string]*string) error {
-	if _, err := admin.CreateTopic(ctx, partitions, 1, configs, topic); err != nil {
-		return fmt.Errorf("create %s: %w", topic, err)
-	}
-	return nil
-}
-
 // produce sends count records with an idempotent producer of its own.
 func produce(ctx context.Context, addr, topic, codec string, partitions, from, count int) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),

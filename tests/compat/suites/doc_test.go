@@ -11,6 +11,10 @@
 // With -listed they run, and one that passes logs that its line can go. A failed case of librdkafka or Apache Kafka runs a
 // second time alone, because some of them measure time; its log says so.
 //
+// Apache Kafka's tests start brokers in their own JVM. apache-kafka/java replaces the two classes that do so, and starts Barnabas
+// with the same properties. Calls on a broker object become requests where that is possible. A test that needs more is skipped, and
+// has to be on the list. To let more of them run, add a result in Fakes.java.
+//
 // kafka-go's suite needs port 9092, so it runs in a network namespace. The suites are installed from package registries
 // into BARNABAS_CACHE (see internal/testkit/peers).
 package suites

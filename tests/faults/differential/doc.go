@@ -7,4 +7,6 @@
 // If the fault leaves the leader and coordinator healthy, its applications also have to keep working while the fault lasts.
 //
 // On ZooKeeper, a situation is a fault of the ensemble or of a session, and Barnabas has to survive all that Apache Kafka 3.9.2 survives.
+//
+// The tests need root. With -outcomes FOLDER they keep their results, and a later run reuses them.
 package differential

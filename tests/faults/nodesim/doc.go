@@ -4,5 +4,5 @@
 // on a network and disks in memory. The seed chooses the cluster, the workloads, the faults and the order of goroutines.
 //
 // That needs a changed Go runtime. The tests here generate it as an overlay in a temporary folder, for that program alone.
-// docs/internals/simulation.md has the design, and tests/README.md the commands.
+// docs/internals/simulation.md has the design and the commands.
 package nodesim

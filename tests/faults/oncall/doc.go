@@ -10,4 +10,6 @@
 // For librdkafka, settings of the form KEY=VALUE may follow the protocol.
 //
 // The process exits if a client gets an error that its role does not expect. The brokers' timeouts and thresholds are the defaults.
+//
+// With -pictures FOLDER, the tests save the pictures of the guide.
 package oncall

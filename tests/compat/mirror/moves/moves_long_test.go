@@ -1,6 +1,8 @@
 //go:build long
 
 // Package moves takes whole applications from three brokers of Apache Kafka to a mirror, by the steps of the guides.
+//
+// It needs root. "-applications flink -failovers 2" runs less. With -planted, the failovers must fail.
 package moves
 
 import (
