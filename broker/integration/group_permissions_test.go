@@ -56,6 +56,22 @@ func (b *bobsBroker) wantCommitted(w *fixture.Wire, groupID, topic string, want 
 	}
 }
 
+// A request can name topics for one group, and ask for all offsets of another. Those two have different lookups.
+func TestOffsetFetchNeedsDescribeOnEachNamedTopic(t *testing.T) {
+	b := startBobsCoordinator(t)
+	b.wantCode("the commit", b.commit(b.alice, "billing", "hidden", 7), protocol.None)
+	b.allow(acl.Describe, acl.Group("billing"), acl.Group("other"))
+	named := kmsg.OffsetFetchRequestGroup{Group: "billing", Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: "hidden", Partitions: []int32{0}}}}
+	for _, groups := range [][]kmsg.OffsetFetchRequestGroup{{named}, {named, {Group: "other"}}} {
+		resp := b.bob.Call(&kmsg.OffsetFetchRequest{Version: 8, Groups: groups}).(*kmsg.OffsetFetchResponse)
+		if p := resp.Groups[0].Topics[0].Partitions[0]; p.ErrorCode != int16(protocol.ErrTopicAuthorizationFailed) || p.Offset != -1 {
+			t.Errorf("a request for %d groups gets the offset %d and %v", len(groups), p.Offset, protocol.ErrorCode(p.ErrorCode))
+		}
+	}
+	b.allow(acl.Describe, acl.Topic("hidden"))
+	b.wantCommitted(b.bob, "billing", "hidden", 7)
+}
+
 func firstConsumerHeartbeat(groupID string, topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
 	return &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: groupID, MemberID: "m", RebalanceTimeoutMillis: 60_000,
 		SubscribedTopicNames: topics, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}

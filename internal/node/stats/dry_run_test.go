@@ -52,6 +52,20 @@ func TestDryRunKeepsADenialUntilAnACLAllowsIt(t *testing.T) {
 	}
 }
 
+// Write on any topic allows a producer to get its id, so no ACL for IdempotentWrite is suggested beside it.
+func TestDryRunKeepsADeniedProducerIDUntilATopicIsWritable(t *testing.T) {
+	run, authorizer := newTestDryRun(t)
+	run.add(acl.Action{Principal: auth.User("nightly"), Operation: acl.IdempotentWrite, Resource: acl.Cluster(), API: "InitProducerId"}, time.Now())
+	if denials := run.report(authorizer)[1:]; len(denials) != 1 {
+		t.Errorf("%d denials without an ACL", len(denials))
+	}
+	authorizer.Swap(acl.NewSnapshot(slices.Values([]acl.Binding{{ResourceType: acl.TopicResource, ResourceName: "orders", PatternType: acl.Literal,
+		Principal: "User:nightly", Host: "*", Operation: acl.Write, Permission: acl.Allow}})))
+	if denials := run.report(authorizer)[1:]; len(denials) != 0 {
+		t.Errorf("%d denials with Write on a topic", len(denials))
+	}
+}
+
 func TestFullDryRunSaysSoAndLeavesRoomForOthers(t *testing.T) {
 	run, authorizer := newTestDryRun(t)
 	for i := range 3 * maxDryRunDenials {

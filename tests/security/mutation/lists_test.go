@@ -49,6 +49,7 @@ var otherChecks = []otherCheck{
 	// Delegation tokens.
 	{"broker/admin/handle_delegation_tokens.go", `r.Session.TokenID == ""`, "Allows"},
 	{"broker/admin/handle_delegation_tokens.go", "r.Session.Authenticated", "Allows"},
+	{"broker/admin/handle_delegation_tokens.go", "r.Conn.CheckCredentials() == nil", "Allows"},
 	{"broker/admin/handle_delegation_tokens.go", ".IsAccount", "Denies"},
 	{"broker/admin/handle_delegation_tokens.go", `r.Session.Principal.Groups != ""`, "Denies"},
 	{"broker/admin/handle_delegation_tokens.go", "t.Owner == who", "Allows"},

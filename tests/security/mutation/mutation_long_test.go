@@ -31,7 +31,7 @@ var (
 )
 
 // integrationFolders have tests of other packages, which they reach through a running node.
-var integrationFolders = []string{"broker/integration", "internal/node/integration", "internal/client/integration"}
+var integrationFolders = []string{"broker/integration", "broker/roundtrips", "internal/node/integration", "internal/client/integration"}
 
 // aboutPermissions selects the files whose tests are tried. The other tests take minutes, and are not denied anything. If this
 // pattern missed a file, a mutation could survive needlessly, but none could be killed wrongly.

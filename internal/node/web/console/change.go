@@ -89,20 +89,21 @@ func (v *pageRequest) serveChange(c *changeForm) error {
 func (v *pageRequest) isPost() bool { return v.r.Method == http.MethodPost }
 
 // runPlan makes the plan of a form, and executes it if the form was sent.
-func (v *pageRequest) runPlan(c *plannedChange) error {
+func (v *pageRequest) runPlan(c *plannedChange) (err error) {
+	defer func() { err = v.explainRejection(err, c.needs) }()
 	// The checks ask all brokers. If one hangs, they must leave time for the change.
 	planning, end := v.withShortTimeout()
 	plan, err := c.plan(planning.ctx, planning.newOpsClient())
 	end()
 	if plan == nil {
-		return v.explainRejection(err, c.needs)
+		return err
 	}
 	c.Warnings, c.NeedsConfirmation = plan.Warnings, plan.NeedsConfirmation()
 	if c.NeedsConfirmation || c.isPreviewed {
 		c.Confirmation = strings.TrimSpace(string(plan.Fingerprint()) + " " + c.input)
 	}
 	if err != nil || !v.isPost() {
-		return v.explainRejection(err, c.needs)
+		return err
 	}
 	fingerprint, _, _ := strings.Cut(v.r.PostFormValue("confirm"), " ")
 	results, err := plan.Execute(v.ctx, v.newOpsClient(), ops.Confirmation(fingerprint))
@@ -114,7 +115,7 @@ func (v *pageRequest) runPlan(c *plannedChange) error {
 	case errors.Is(err, ops.ErrOutdated):
 		return inputError(nothingDone + ", because the preview is out of date: check it, and send the form again")
 	}
-	return v.explainRejection(err, c.needs)
+	return err
 }
 
 // explainRejection is opsError for a plan. A user who may make the change can still lack the permission to read what the plan needs.

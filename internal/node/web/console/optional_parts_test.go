@@ -64,14 +64,20 @@ func TestListOfGroupsCausesNoDenial(t *testing.T) {
 	addLiteralACL(t, b.Broker, "User:bob", acl.Allow, acl.Describe, acl.Topic("open"))
 	addLiteralACL(t, b.Broker, "User:bob", acl.Allow, acl.Describe, acl.Group("modern"))
 	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	join.Group, join.MemberID, join.RebalanceTimeoutMillis = "modern", "m", 60_000
+	join.MemberID, join.RebalanceTimeoutMillis = "m", 60_000
 	join.SubscribedTopicNames, join.Topics = []string{"open", "secret"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	if resp, err := join.RequestWith(t.Context(), asAlice(t, b.Broker)); err != nil || resp.ErrorCode != 0 {
-		t.Fatal(resp, err)
+	for _, join.Group = range []string{"modern", "busy"} {
+		if resp, err := join.RequestWith(t.Context(), asAlice(t, b.Broker)); err != nil || resp.ErrorCode != 0 {
+			t.Fatal(resp, err)
+		}
 	}
+	// The description of a classic group has its assignment, whichever topics that names.
+	addLiteralACL(t, b.Broker, "User:bob", acl.Allow, acl.Describe, acl.Group("classic"))
+	client(t, b.Broker, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism()), kgo.ConsumerGroup("classic"), kgo.ConsumeTopics("open", "secret"))
 	bob := logIn(t, b.Broker, "bob", "other")
 	bob.get("/groups")
-	bob.wants("the list", 200, "modern", "foreign")
+	bob.wants("the list", 200, "modern", "foreign", "busy")
+	bob.until("/group?id=classic", "Stable", "/topics/open")
 	bob.until("/group?id=modern", "hides its state and its members")
 
 	c := client(t, b.Broker, kgo.SASL(plain.Auth{User: "bob", Pass: "other"}.AsMechanism()), kgo.ClientID(console.ClientID))
