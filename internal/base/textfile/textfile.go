@@ -95,40 +95,36 @@ func tooLarge(name string, maxBytes int64) error {
 }
 
 // NewReader returns a stream of any length, as [Decode] does with AsIs.
-func NewReader(r io.Reader) io.Reader {
-	source := bufio.NewReaderSize(r, 128<<10)
-	return &streamReader{source, transform.NewReader(source, &promptDecoder{Transformer: AsIs.newDecoder()})}
-}
+func NewReader(r io.Reader) io.Reader { return &streamReader{source: bufio.NewReaderSize(r, 16<<10)} }
 
-// streamReader returns all that has arrived with one read. The library's reader returns at most 4 KiB at a time.
 type streamReader struct {
-	source  *bufio.Reader
-	decoded io.Reader
+	source *bufio.Reader
+	text   io.Reader // nil before the first read
 }
 
-// Read implements [io.Reader].
-func (r *streamReader) Read(p []byte) (n int, err error) {
-	for n == 0 || r.source.Buffered() > 0 {
-		size, err := r.decoded.Read(p[n:])
-		n += size
-		if err != nil || n == len(p) {
-			return n, err
+// Read implements [io.Reader]. If the decoder leaves the head of the stream as it is, there is no mark, and the stream goes past the
+// decoder. Otherwise each byte would be copied twice more, 4 KiB at a time.
+func (r *streamReader) Read(p []byte) (int, error) {
+	if r.text == nil {
+		head, err := peekHead(r.source)
+		r.text = r.source
+		if err == io.EOF { // a terminal reports its end only once
+			r.text = bytes.NewReader(head)
+		} else if err != nil {
+			return 0, err
+		}
+		if decoded, err := Decode(head, AsIs); err != nil || !bytes.Equal(decoded, head) {
+			r.text = transform.NewReader(r.text, AsIs.newDecoder())
 		}
 	}
-	return n, nil
+	return r.text.Read(p)
 }
 
-// promptDecoder is a decoder that does not hold back a short first line. The library waits for three bytes before it decides. So if
-// a program writes "1\n" to a pipe and then waits for the effect, both would wait for ever.
-type promptDecoder struct {
-	transform.Transformer
-	hasBegun bool
-}
-
-// Transform implements [transform.Transformer].
-func (d *promptDecoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
-	isShortLine := !d.hasBegun && len(src) < 3 && bytes.HasSuffix(src, []byte("\n"))
-	nDst, nSrc, err = d.Transformer.Transform(dst, src, atEOF || isShortLine)
-	d.hasBegun = d.hasBegun || nSrc > 0
-	return nDst, nSrc, err
+// peekHead returns enough bytes for any mark, or a shorter first line. If a program writes "1\n" to a pipe and then waits for the effect, to
+// wait for a third byte would block both for ever.
+func peekHead(r *bufio.Reader) (head []byte, err error) {
+	for err == nil && len(head) < len("\ufeff") && !bytes.HasSuffix(head, []byte("\n")) {
+		head, err = r.Peek(len(head) + 1)
+	}
+	return head, err
 }
