@@ -19,6 +19,7 @@ import (
 // No entry appears twice.
 type Declaration struct {
 	Files       []string // the files that were read
+	EmptyFiles  []string // those of them that have only white space
 	Settings    Values   // for all brokers
 	Topics      []Topic
 	Credentials []Credential

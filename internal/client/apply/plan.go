@@ -126,6 +126,12 @@ type planner struct {
 // NewPlan compares a declaration with the state of a cluster. The error is [Problems] if no changes can make them agree.
 func NewPlan(d *Declaration, s *State, o Options) (*Plan, error) {
 	p := &planner{Plan: Plan{Changes: []Change{}, defaults: map[string]string{}}, declared: d, state: s, options: o, losesPassword: map[string]bool{}}
+	// If the program that was to write a file has failed, the file is empty. A prune would delete all that it should have declared.
+	if len(o.Prune) > 0 {
+		for _, file := range d.EmptyFiles {
+			p.problems.Add(Position{File: file}, "the file is empty, so nothing is pruned; {} declares nothing")
+		}
+	}
 	p.planSchemas()
 	p.planSettings()
 	p.planTopics()

@@ -152,6 +152,9 @@ func (r *reader) readFile(file string, data []byte, err error) {
 		r.problems.Add(Position{File: file}, "cannot read the file: %v", withoutPath(err))
 		return
 	}
+	if len(bytes.TrimSpace(data)) == 0 {
+		r.EmptyFiles = append(r.EmptyFiles, file)
+	}
 	// The parser takes 200 bytes for each value before the values can be counted.
 	if bytes.Count(data, []byte(","))+bytes.Count(data, []byte("\n")) > maxNodes/2 {
 		r.problems.Add(Position{File: file}, "the file has more than %d lines and commas; divide it", maxNodes/2)

@@ -26,7 +26,7 @@ func TestStartAppliesEachEntryOnce(t *testing.T) {
 	}
 	b.Restart()
 	barnabas(t, b, 0, "apply", "-f", more, "--check")
-	barnabas(t, b, 0, "apply", "--execute", "--prune", "--prefix", "new", "-f", writeFile(t, ""))
+	barnabas(t, b, 0, "apply", "--execute", "--prune", "--prefix", "new", "-f", writeFile(t, "{}"))
 	b.Restart()
 	if got := barnabas(t, b, 0, "export"); got != want {
 		t.Errorf("after two restarts:\n%s\nwant:\n%s", got, want)

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -173,6 +175,7 @@ func PlanSettings(ctx context.Context, client Client, edits []ConfigEdit, valida
 		p.dependOn(mapSlice(e.Changes, func(c ConfigChange) string { return fmt.Sprintf("%d %q", c.Op, orEmpty(c.Value)) }))
 	}
 	p.Loss, p.Warnings = ReviewRetention(ctx, client, edits)
+	p.dependOn(p.Loss.topicIDs)
 	if p.NeedsConfirmation() && !validateOnly {
 		// A confirmation would not help with a change that the cluster rejects. Any other failure does not count: a broker that
 		// hangs may have used up the time for the plan, and the change could then never be confirmed.
@@ -197,5 +200,21 @@ func ReviewRetention(ctx context.Context, client Client, edits []ConfigEdit) (Re
 	case !loss.IsEmpty():
 		return loss, []Warning{risk(WarnDropsRecords, "", "the change drops records")}
 	}
-	return loss, nil
+	return loss, reviewStateTopics(edits)
+}
+
+// reviewStateTopics warns of each edit that lets retention delete offsets, transactions or schemas. These records are needed at any
+// age. While all are young, the edit drops nothing, and the loss would come days later without a word.
+func reviewStateTopics(edits []ConfigEdit) (warnings []Warning) {
+	endsCompaction := func(c ConfigChange) bool {
+		return c.Key == cleanupPolicyKey && (c.Op != kmsg.IncrementalAlterConfigOpSet || strings.Contains(orEmpty(c.Value), "delete"))
+	}
+	for _, e := range edits {
+		keepsState := e.Kind == kmsg.ConfigResourceTypeTopic && (metadata.IsInternal(e.Name) || e.Name == metadata.SchemasTopic)
+		if keepsState && slices.ContainsFunc(e.Changes, endsCompaction) {
+			warnings = append(warnings, risk(WarnDropsRecords, e.Name,
+				"topic %s keeps state of the cluster, which retention can delete after this change of %s", e.Name, cleanupPolicyKey))
+		}
+	}
+	return warnings
 }

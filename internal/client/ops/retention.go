@@ -69,6 +69,7 @@ func DefaultCanLoseRecords(brokerKey, next string, own map[string]string, effect
 
 // retentionChange has the effective values of a topic's retentionKeys before and after a change.
 type retentionChange struct {
+	topicID       [16]byte
 	before, after map[string]string
 	replacesFile  []string // the keys that get a dynamic value in the place of one from a broker's file, or of the built-in one
 }
@@ -145,6 +146,8 @@ type RetentionLoss struct {
 	Dropped []Dropped `json:"dropped,omitempty"`
 	// Compacted has the offsets among which compaction can then remove records. Only their keys could say which.
 	Compacted []Dropped `json:"compacted,omitempty"`
+
+	topicIDs map[string][16]byte // of the topics that lose records; a confirmation does not hold for a later topic of the same name
 }
 
 // IsEmpty reports whether all records stay.
@@ -190,7 +193,12 @@ func FindRetentionLoss(ctx context.Context, client Client, edits []ConfigEdit, n
 		n.maxAgeMs = -1
 		return n == noNewLimits && firstYoung[name] <= starts[name].Offset
 	})
-	return describeLoss(ctx, client, limits, firstYoung, now)
+	loss, err := describeLoss(ctx, client, limits, firstYoung, now)
+	loss.topicIDs = map[string][16]byte{}
+	for _, d := range slices.Concat(loss.Dropped, loss.Compacted) {
+		loss.topicIDs[d.Topic] = changes[d.Topic].topicID
+	}
+	return loss, err
 }
 
 func (n newLimits) cutoffMs(now time.Time) int64 { return now.UnixMilli() - n.maxAgeMs }

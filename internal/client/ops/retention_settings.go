@@ -166,6 +166,7 @@ func readRetentionChanges(ctx context.Context, client Client, edits []ConfigEdit
 	}
 	var topics []string
 	var partitions []protocol.TopicPartition
+	ids := map[string][16]byte{}
 	absent := map[int32]bool{} // brokers that have replicas, and are down
 	for _, t := range m.Topics {
 		err := kerr.ErrorForCode(t.ErrorCode)
@@ -175,7 +176,7 @@ func readRetentionChanges(ctx context.Context, client Client, edits []ConfigEdit
 		if err != nil {
 			return nil, nil, wrapError(err, "cannot read topic %s", orEmpty(t.Topic))
 		}
-		topics = append(topics, orEmpty(t.Topic))
+		topics, ids[orEmpty(t.Topic)] = append(topics, orEmpty(t.Topic)), t.TopicID
 		for _, p := range t.Partitions {
 			partitions = append(partitions, protocol.TopicPartition{Topic: orEmpty(t.Topic), Partition: p.Partition})
 			for _, id := range p.Replicas {
@@ -203,7 +204,9 @@ func readRetentionChanges(ctx context.Context, client Client, edits []ConfigEdit
 		if len(seen) == 0 {
 			return nil, nil, wrapError(cmp.Or(cmp.Or(errs...), errNoResponse), "cannot read settings of topic %s", topic)
 		}
-		changes[topic] = mergeRetentionChanges(seen, len(absent) > 0 || len(seen) < len(views))
+		merged := mergeRetentionChanges(seen, len(absent) > 0 || len(seen) < len(views))
+		merged.topicID = ids[topic]
+		changes[topic] = merged
 	}
 	return changes, partitions, nil
 }
