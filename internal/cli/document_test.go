@@ -43,21 +43,15 @@ func TestDocumentListsEveryCommand(t *testing.T) {
 
 const referenceMark = "<!-- From here on written by go test ./internal/cli -run Document -update. Do not edit. -->\n"
 
-// reference is the help of every command.
+// reference has the summary, the synopsis and the flags of every command. The longer descriptions are only in the program's help.
 func reference() []byte {
 	var commands bytes.Buffer
 	var common *pflag.FlagSet
 	visitCommands(wholeTree(), func(cmd *cobra.Command) {
 		if cmd.HasSubCommands() {
-			if cmd.HasParent() && cmd.Long != "" {
-				fmt.Fprintf(&commands, "\n### %s\n\n```\n%s\n```\n", cmd.CommandPath(), strings.TrimSpace(cmd.Long))
-			}
 			return
 		}
 		fmt.Fprintf(&commands, "\n### %s\n\n%s.\n", cmd.CommandPath(), strings.ToUpper(cmd.Short[:1])+cmd.Short[1:])
-		if cmd.Long != "" {
-			fmt.Fprintf(&commands, "\n```\n%s\n```\n", strings.TrimSpace(cmd.Long))
-		}
 		usage := cmd.Parent().CommandPath() + " " + cmd.Use
 		if flags := selectFlags(cmd, true); flags.HasFlags() {
 			common = flags
