@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
 func TestADenialIsRecordedWithTheCommandThatWouldAllowIt(t *testing.T) {
@@ -38,6 +39,41 @@ func TestADenialIsRecordedWithTheCommandThatWouldAllowIt(t *testing.T) {
 	if e.Kind != audit.Authorization || e.Outcome != audit.Denied || e.Principal != "User:ANONYMOUS" || e.API != "DeleteRecords" ||
 		e.Operation != "Delete" || e.Resource != "Topic:LITERAL:orders" || e.Rule != "DefaultDeny" || e.Grant != grant || e.Peer != "127.0.0.1" {
 		t.Errorf("%+v", e)
+	}
+}
+
+// Producers, consumers and monitoring tools all begin with Describe on a topic. A guess would let a producer read, or a consumer write.
+func TestRecordedGrantOnATopicAllowsOnlyWhatWasDenied(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	b := brokertest.Start(t, fixture.AuthorizerOption, "barnabas.audit.log.file="+path,
+		"listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN",
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_app="secret";`)
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Address("SASL_PLAINTEXT")), kgo.SASL(plain.Auth{User: "app", Pass: "secret"}.AsMechanism()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	topics := []string{"asked", "creatable"}
+	for _, topic := range topics {
+		req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, AllowAutoTopicCreation: topic == "creatable"}
+		if _, err := client.SeedBrokers()[0].Request(t.Context(), req); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var grants []string
+	testkit.Eventually(t, "both denials are recorded", func() bool {
+		grants = nil
+		for _, e := range fixture.AuditEvents(t, path) {
+			if e.Outcome == audit.Denied && e.Principal == "User:app" {
+				grants = append(grants, e.Grant)
+			}
+		}
+		return len(grants) == len(topics)
+	})
+	for i, topic := range topics {
+		if want := "barnabas acl create --allow-principal User:app --operation Describe --topic " + topic; grants[i] != want {
+			t.Errorf("got %q, want %q", grants[i], want)
+		}
 	}
 }
 

@@ -164,7 +164,7 @@ func (c *Context) logDenial(denial *Denial, event func(audit.Kind, audit.Outcome
 		e.Operation = a.Operation.Name()
 		e.Resource = a.Resource.String()
 		e.Rule = d.Rule()
-		grant := denial.Grants()[0]
+		grant := denial.recordedGrant()
 		e.Grant, e.Reason = grant.Command, denial.PrefixHint(grant)
 		e.DryRun = d.DryRun
 		c.Audit.RecordAsync(e)
@@ -175,7 +175,7 @@ func (c *Context) logDenial(denial *Denial, event func(audit.Kind, audit.Outcome
 		if a.Principal.Groups != "" {
 			logger = logger.With("memberOf", fmt.Sprintf("%.1000s", strings.Join(a.Principal.GroupNames(), "|")))
 		}
-		grant := denial.Grants()[0]
+		grant := denial.recordedGrant()
 		if hint := denial.PrefixHint(grant); hint != "" {
 			grant.Text += " for this name only; " + hint
 		}

@@ -68,6 +68,18 @@ func (d *Denial) Grants() []Grant {
 	return []Grant{grant(d.Operation, "allow "+d.Operation.Name())}
 }
 
+// recordedGrant returns the suggestion for a log line or an audit entry, which have room for one command. Producers, consumers and
+// monitoring tools all begin with Describe on a topic. An operator who runs a wrong guess would let a producer read the topic, or a
+// consumer write to it. So the command allows only Describe, and the client's next denial shows what else it needs.
+func (d *Denial) recordedGrant() Grant {
+	first := d.Grants()[0]
+	if d.Resource.Type != acl.TopicResource || first.Operation == 0 || first.Operation == d.Operation {
+		return first
+	}
+	return Grant{Text: "a producer needs Write, and a consumer Read; the command allows only " + d.Operation.Name(),
+		Command: d.allow(acl.Literal, d.Resource.Name, d.Operation).CreateCommand().Text(), Operation: d.Operation}
+}
+
 // whyNoCommand returns the advice for a denial for which no command can safely be suggested. It returns "" if a command can be.
 func (d *Denial) whyNoCommand() string {
 	command, advice := d.GrantCommand(d.Decision)
