@@ -141,8 +141,23 @@ func (f *Failure) Error() string {
 	return f.Message + ": " + f.Reason.Error()
 }
 
-// TriedUser returns the user whose login has failed with err, such as User:alice, or "" if the client has named none.
+// AccountError is the reason of a failed login for which a directory has found the account.
+type AccountError struct {
+	Account Principal
+	Reason  error
+}
+
+func (e *AccountError) Error() string { return e.Reason.Error() }
+
+// Unwrap returns the reason.
+func (e *AccountError) Unwrap() error { return e.Reason }
+
+// TriedUser returns the user whose login has failed with err, such as User:alice, or "" if the client has named none. For an account
+// of a directory it returns the principal of its successful logins, so that one search of the audit log finds both.
 func TriedUser(err error) string {
+	if e, ok := errors.AsType[*AccountError](err); ok {
+		return e.Account.String()
+	}
 	if f, ok := errors.AsType[*Failure](err); ok && f.Tried != "" {
 		return User(f.Tried).String()
 	}

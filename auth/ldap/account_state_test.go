@@ -62,6 +62,21 @@ func TestSearchEndsSessionsWithoutABind(t *testing.T) {
 	}
 }
 
+// The audit log has to name a failed login as it names a successful one, or a search for the account would miss it.
+func TestFailedLoginNamesItsAccount(t *testing.T) {
+	s := startWithPolicy(t)
+	s.Modify(lockedSince("uid=bob", time.Minute))
+	d := open(t, s)
+	for user, want := range map[string]string{"ALICE": "Account:alice@EXAMPLE.COM", "bob": "Account:bob@EXAMPLE.COM", "nobody": "User:nobody"} {
+		for range 2 { // the second rejection comes from the cache
+			_, err := d.LogIn(t.Context(), &d.peer, user, "guess", false)
+			if got := auth.TriedUser(&auth.Failure{Reason: errors.Join(errors.New("no SCRAM user"), err), Tried: user}); got != want {
+				t.Errorf("the login of %s is recorded for %s: %v", user, got, err)
+			}
+		}
+	}
+}
+
 func TestSessionOutlastsGuessesButNotItsPassword(t *testing.T) {
 	s := startWithPolicy(t)
 	d := open(t, s)

@@ -181,11 +181,13 @@ func (d *Directory) verify(ctx context.Context, c credential, prove func(*link, 
 	if err := d.Outage(); err != nil {
 		return v, err
 	}
+	var account auth.Principal
 	err = d.withLink(ctx, func(l *link) error {
 		e, err := l.findAccount(&d.options, c)
 		if err != nil {
 			return err
 		}
+		account, _ = auth.Account(e.name, domainOf(e.dn), nil) // it stays zero for an invalid name
 		if err := e.checkAccount(c.hasPassword(), d.now()); err != nil {
 			return err
 		}
@@ -201,6 +203,9 @@ func (d *Directory) verify(ctx context.Context, c credential, prove func(*link, 
 		d.fault.Store(&recentFault{recentRejection{err, d.now()}, c.user})
 	} else if err == nil && last != nil && last.user == c.user {
 		d.fault.CompareAndSwap(last, nil)
+	}
+	if err != nil && account.IsAccount() {
+		err = &auth.AccountError{Account: account, Reason: err}
 	}
 	return v, err
 }
