@@ -279,6 +279,28 @@ func CertificateValidity(r *http.Request) auth.Validity {
 	return r.Context().Value(connectionKey{}).(*connection).security.CertificateValidity(*r.TLS)
 }
 
+var errPasswordEnded = errors.New("its password has been changed or deleted")
+
+// PasswordValidity returns the check that the password of a request is still in force, for state that outlives the request's connection.
+// It returns nil unless the caller is a local user with a password. An access token and a login at a directory also end by their age,
+// after which the client simply logs in again, and must still find its state.
+func PasswordValidity(r *http.Request) auth.Validity {
+	c, isServed := r.Context().Value(connectionKey{}).(*connection)
+	if _, _, isBasic := r.BasicAuth(); !isServed || !isBasic {
+		return nil
+	}
+	login := c.login.Login
+	if login.Principal != CallerOf(r).Principal || login.IsValid == nil || login.Principal.IsAccount() {
+		return nil
+	}
+	return func() error {
+		if login.IsValid() {
+			return nil
+		}
+		return errPasswordEnded
+	}
+}
+
 // IsLoginValid reports whether the password, the token or the account of a request is still in force. It is true for a request with none,
 // and always false on a stale broker.
 // A request that lasts must call it before each action, in the goroutine of its handler.

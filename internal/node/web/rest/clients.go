@@ -2,6 +2,7 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -13,12 +14,13 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/node/web"
 )
 
 const (
 	// clientID is the client id under which quotas and the audit record know this API.
 	clientID = "barnabas-rest"
-	// idleClient is how long a Kafka client must be unused before it can be closed. No timer closes it; see closeIdle.
+	// idleClient is how long a Kafka client must be unused before it is closed.
 	idleClient = time.Minute
 	// maxClients limits the Kafka clients that one principal can have at a time, one for each address and set of groups; see
 	// limit.FairShare.
@@ -58,7 +60,9 @@ type callerClient struct {
 	// topics has the topics that the client has produced to, as they were then. The client would notice a change late or
 	// never, so a new client replaces it.
 	topics    map[string]topicShape
-	isRemoved bool // the client is no longer in the cache, and its last user closes it
+	isRemoved bool          // the client is no longer in the cache, and its last user closes it
+	password  auth.Validity // of the last request
+	stopWatch context.CancelFunc
 }
 
 func (c *clientCache) init() {
@@ -96,7 +100,7 @@ func (c *apiRequest) acquireKafkaClient(topic topicShape) (cl *kgo.Client, done 
 	}
 	if found == nil {
 		owner := c.who.Client()
-		all.closeIdle(owner)
+		all.makeRoom(owner)
 		if all.closed || !all.places.Take(owner) {
 			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many concurrent users")
 		}
@@ -110,7 +114,9 @@ func (c *apiRequest) acquireKafkaClient(topic topicShape) (cl *kgo.Client, done 
 		}
 		found = &callerClient{Client: created, owner: owner, topics: map[string]topicShape{}}
 		all.of[id] = found
+		all.watch(id, found)
 	}
+	found.password = web.PasswordValidity(c.Request)
 	if topic.name != "" {
 		found.topics[topic.name] = topic
 	}
@@ -124,18 +130,42 @@ func (c *apiRequest) acquireKafkaClient(topic topicShape) (cl *kgo.Client, done 
 	}, nil
 }
 
-// closeIdle runs before a client is created for an owner. It closes the clients that have been unused for longer than
-// idleClient, and unused clients of that owner for as long as it has no room. The caller holds the lock.
-func (c *clientCache) closeIdle(owner limit.Client) {
+var errIdle = errors.New("the client is idle")
+
+// watch removes a client when it is idle, or when its caller's password has ended. A client connects by itself to refresh its metadata.
+// If it stayed, the brokers would report connections and logins of a user who has left, or who was deleted. The caller holds the lock.
+func (c *clientCache) watch(id callerIdentity, cl *callerClient) {
+	ctx, stop := context.WithCancel(context.Background())
+	cl.stopWatch = stop
+	check := func() error {
+		c.mu.Lock()
+		isIdle, password := cl.users == 0 && time.Since(cl.used) > idleClient, cl.password
+		c.mu.Unlock()
+		if isIdle {
+			return errIdle
+		}
+		return password.Err()
+	}
+	auth.Validity(check).Watch(ctx, func(error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !cl.isRemoved {
+			c.remove(id)
+		}
+	})
+}
+
+// makeRoom closes unused clients of an owner for as long as it has no room for another one. The caller holds the lock.
+func (c *clientCache) makeRoom(owner limit.Client) {
 	for id, cl := range c.of {
-		isInTheWay := cl.owner == owner && !c.places.HasRoom(owner, 1)
-		if cl.users == 0 && (isInTheWay || time.Since(cl.used) > idleClient) {
+		if cl.users == 0 && cl.owner == owner && !c.places.HasRoom(owner, 1) {
 			c.remove(id)
 		}
 	}
 }
 
 func (c *clientCache) remove(id callerIdentity) {
+	c.of[id].stopWatch()
 	c.of[id].isRemoved = true
 	c.closeIfUnused(c.of[id])
 	delete(c.of, id)

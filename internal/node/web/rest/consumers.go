@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -78,7 +80,10 @@ type consumerInstance struct {
 	owner  limit.Client
 	expiry *time.Timer
 
-	certificate auth.Validity // of the request that created the instance; its revocation removes the instance
+	// The instance is removed when one of these fails. Otherwise a client that is locked out would keep its partitions from the
+	// other members of its group, until the instance expires.
+	certificate auth.Validity                 // of the request that created the instance
+	password    atomic.Pointer[auth.Validity] // of the last request, because a client may move to a second password
 	stopWatch   context.CancelFunc
 
 	mu         sync.Mutex  // held during a request, and during an automatic commit
@@ -153,8 +158,9 @@ func (c *apiRequest) createConsumer(req consumerRequest) (any, error) {
 	}
 	key := instanceKey{principal: c.who.Principal.WithoutGroups(), group: c.PathValue("group"),
 		name: cmp.Or(req.Name, "rest-consumer-"+strings.ToLower(rand.Text()))}
-	if err := c.h.consumers.add(&consumerInstance{instanceKey: key, consumerSettings: settings,
-		owner: c.who.Client(), certificate: web.CertificateValidity(c.Request)}); err != nil {
+	i := &consumerInstance{instanceKey: key, consumerSettings: settings, owner: c.who.Client(), certificate: web.CertificateValidity(c.Request)}
+	i.password.Store(new(web.PasswordValidity(c.Request)))
+	if err := c.h.consumers.add(i); err != nil {
 		return nil, err
 	}
 	return map[string]string{"instance_id": key.name, "base_uri": c.thisBrokerURL() + pathOf("consumers", key.group, "instances", key.name)}, nil
@@ -173,8 +179,12 @@ func (c *consumerTable) add(i *consumerInstance) error {
 	i.expiry = time.AfterFunc(idleInstance, func() { c.remove(i) })
 	ctx, stop := context.WithCancel(c.closing)
 	i.stopWatch = stop
-	i.certificate.Watch(ctx, func(error) { c.remove(i) })
+	auth.Validity(i.checkCredentials).Watch(ctx, func(error) { c.remove(i) })
 	return nil
+}
+
+func (i *consumerInstance) checkCredentials() error {
+	return errors.Join(i.certificate.Err(), i.password.Load().Err())
 }
 
 // remove closes an instance. If a request is using the instance, remove waits for it to finish.
@@ -252,6 +262,7 @@ func withInstance[T any](c *apiRequest, f func(i *consumerInstance) (T, error)) 
 	if i == nil {
 		return response, errorf(codeInstanceNotFound, "Consumer instance not found.")
 	}
+	i.password.Store(new(web.PasswordValidity(c.Request)))
 	i.expiry.Reset(idleInstance + requestTimeout)
 	i.mu.Lock()
 	defer i.mu.Unlock()
