@@ -25,6 +25,9 @@ const (
 	Idle         = "unused"     // it has never determined a decision
 )
 
+// AuditTopic stands for the audit log in an ACL. No such topic has to exist, and no consumer group reads it.
+const AuditTopic = "__barnabas_audit"
+
 // LintOptions give Lint information beyond the ACLs themselves.
 type LintOptions struct {
 	// TopicExists, if set, is called for the topic of each literal topic ACL.
@@ -58,7 +61,8 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 		if b.Permission == Deny && (b.Operation == Read || b.Operation == Write) && !deniesDescribe(b, candidates) {
 			add(HalfDeny, nil, "denies "+b.Operation.Name()+" but not Describe: names and offsets stay visible if Describe is otherwise allowed")
 		}
-		if b.ResourceType == TopicResource && b.Permission == Allow && b.Operation == Read && !groupReaders[b.Principal] && !groupReaders[WildcardPrincipal] {
+		readsRecords := b.ResourceType == TopicResource && b.Permission == Allow && b.Operation == Read && b.ResourceName != AuditTopic
+		if readsRecords && !groupReaders[b.Principal] && !groupReaders[WildcardPrincipal] {
 			add(Incomplete, nil, "may read the topic, but no group: a consumer that joins a group or commits offsets is denied")
 		}
 		if o.TopicExists != nil && b.ResourceType == TopicResource && b.PatternType == Literal && b.ResourceName != Wildcard && !o.TopicExists(b.ResourceName) {

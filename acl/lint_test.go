@@ -76,6 +76,7 @@ func TestLintFindsWhatDoesNothingAndWhatDoesTooMuch(t *testing.T) {
 			[]Binding{{TopicResource, "t", Literal, "User:a", "*", Write, Deny}, {TopicResource, "t", Literal, "User:a", "*", Write, Allow}}, []string{HalfDeny}},
 		{"a whole denial", []Binding{{TopicResource, "t", Literal, "User:a", "*", Read, Deny}, {TopicResource, "t", Literal, "User:a", "*", Describe, Deny}}, nil},
 		{"no group", []Binding{{TopicResource, "t", Literal, "User:a", "*", Read, Allow}}, []string{Incomplete}},
+		{"the audit log is read without a group", []Binding{{TopicResource, "__barnabas_audit", Literal, "User:a", "*", Read, Allow}}, nil},
 		{"no topic", []Binding{{TopicResource, "gone", Literal, "User:a", "*", Write, Allow}}, []string{MissingTopic}},
 	} {
 		s := NewSnapshot(slices.Values(tt.acls))
