@@ -10,10 +10,12 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -336,6 +338,17 @@ func addTopicChanges(msg kmsg.Request, add func(resource, what string)) {
 	}
 }
 
+// scramMechanismName returns the number if a client has sent an unknown one.
+func scramMechanismName(id int8) string {
+	switch metadata.ScramMechanism(id) {
+	case metadata.ScramSHA256:
+		return auth.MechanismScramSHA256
+	case metadata.ScramSHA512:
+		return auth.MechanismScramSHA512
+	}
+	return strconv.Itoa(int(id))
+}
+
 // addSecurityChanges describes requests that change ACLs, credentials, delegation tokens or quotas.
 func addSecurityChanges(msg kmsg.Request, add func(resource, what string)) {
 	switch req := msg.(type) {
@@ -353,10 +366,10 @@ func addSecurityChanges(msg kmsg.Request, add func(resource, what string)) {
 		}
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		for _, d := range req.Deletions {
-			add("User:"+d.Name, fmt.Sprintf("delete SCRAM credential of mechanism %d", d.Mechanism))
+			add("User:"+d.Name, "delete SCRAM credential of mechanism "+scramMechanismName(d.Mechanism))
 		}
 		for _, u := range req.Upsertions {
-			add("User:"+u.Name, fmt.Sprintf("set SCRAM credential of mechanism %d, iterations=%d", u.Mechanism, u.Iterations))
+			add("User:"+u.Name, fmt.Sprintf("set SCRAM credential of mechanism %s, iterations=%d", scramMechanismName(u.Mechanism), u.Iterations))
 		}
 	case *kmsg.CreateDelegationTokenRequest:
 		owner := "oneself"
@@ -380,7 +393,7 @@ func addSecurityChanges(msg kmsg.Request, add func(resource, what string)) {
 			}
 			entity := fmt.Sprintf("Quota:%.1000s", strings.Join(parts, ",")) // truncated, because each change repeats it
 			for _, op := range e.Ops {
-				what := fmt.Sprintf("%s=%v", op.Key, op.Value)
+				what := fmt.Sprintf("%s=%.15g", op.Key, op.Value)
 				if op.Remove {
 					what = "remove " + op.Key
 				}
