@@ -185,6 +185,8 @@ func TestSourcesOfCredentials(t *testing.T) {
 	wantKey(s, "FILE")
 	must(t, os.Rename(writeCredentials(t, "ROTATED", testSecret), withFile.CredentialsFile))
 	wantKey(s, "ROTATED")
+	must(t, os.WriteFile(withFile.CredentialsFile, []byte("\ufeff[default]\r\naws_access_key_id=A\r\naws_secret_access_key="+testSecret), 0o600))
+	wantFailure(t, s.Put(t.Context(), "k", nil), "byte order mark")
 	must(t, os.Remove(withFile.CredentialsFile))
 	wantFailure(t, s.Put(t.Context(), "k", nil), "credentials.file")
 }

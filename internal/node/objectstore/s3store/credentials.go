@@ -1,12 +1,12 @@
 package s3store
 
 import (
+	"bytes"
 	"context"
 	"crypto/fips140"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
@@ -19,6 +19,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 
 	"github.com/barnabas-broker/barnabas/internal/base/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 )
 
 // credentials gives the keys that sign a request. Without keys it fails, so no request is anonymous.
@@ -65,8 +66,12 @@ func (c *credentials) fromFile(ctx context.Context) (aws.Credentials, error) {
 		return profile.Credentials, nil
 	}
 	// The SDK takes an unreadable file for an empty one. Its other errors are not shown, because they could quote a secret.
-	if _, err := os.ReadFile(c.file); err != nil {
+	data, err := textfile.ReadBytes(c.file, textfile.MaxBytes)
+	if err != nil {
 		return aws.Credentials{}, err
+	}
+	if text, _ := textfile.Decode(data, textfile.AsIs); !bytes.Equal(text, data) {
+		return aws.Credentials{}, fmt.Errorf("%s begins with a byte order mark, which AWS's format does not allow; save it as UTF-8 without one", c.file)
 	}
 	return aws.Credentials{}, fmt.Errorf("%s needs a section [default] with aws_access_key_id and aws_secret_access_key, and no role_arn", c.file)
 }

@@ -62,7 +62,8 @@ func authorizeSubject(c *request.Caller, op acl.Operation, subject string) error
 	}
 	const message = "User is denied operation %s on Subject: %s"
 	if !ok {
-		return errorf(codeForbidden, message, op.Name(), subject)
+		return errorf(codeForbidden, message+". A subject that is not named after a topic is only for super users, "+
+			"unless the brokers' barnabas.schemas.subject.topics assigns it to one", op.Name(), subject)
 	}
 	return deniedf(c.Action(op, acl.Topic(topic)), message, op.Name(), subject)
 }

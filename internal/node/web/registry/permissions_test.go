@@ -75,3 +75,11 @@ func TestSettingMapsSubjectsToTopics(t *testing.T) {
 		carl GET    /subjects -> 200 []
 		carl GET    /schemas/ids/1 -> 403`)
 }
+
+// No ACL allows such a subject, as that of an imported .proto file, so the error has to name the setting.
+func TestDenialOfSubjectWithoutTopicNamesTheSetting(t *testing.T) {
+	got := (&hiddenCall{user: "bob", method: "POST", path: "/subjects/money.proto", body: `{"schema":"\"int\""}`}).response(t, guarded(t))
+	if !strings.HasPrefix(got, "403") || !strings.Contains(got, "barnabas.schemas.subject.topics") {
+		t.Error(got)
+	}
+}
