@@ -240,12 +240,14 @@ func (b *durabilityBench) segmentBytesOf(topic string) (total int64, err error) 
 	return total, nil
 }
 
+const singleRecordsFigure = "durable-single: rate"
+
 func (r results) durabilityRows() []row {
 	return r.optionalRows("Default settings, with which only Barnabas syncs",
 		row{"requests of 16 KB", "durable-16k: rate", "requests/s", higher},
 		row{"requests of 1 MB", "durable-1m: rate", "requests/s", higher},
 		row{"single records, 256 connections", "durable-256: rate", "requests/s", higher},
-		row{"single records, one at a time", "durable-single: rate", "requests/s", higher},
+		row{"single records, one at a time", singleRecordsFigure, "requests/s", higher},
 		row{"orders: CPU time for a record", "durable-orders", "µs", lower},
 		row{"orders: producer to consumer, p99", "durable-orders: p99", "ms", lower},
 		row{"wide: CPU time for a record", "durable-wide", "µs", lower},
@@ -266,6 +268,10 @@ func (r results) durabilitySection() (string, error) {
 	fmt.Fprintf(&b, "| | unit | Barnabas | Apache Kafka %s | ratio | floor | ratio to the floor | idle, %% |\n", r.Apache)
 	b.WriteString("|---|---|--:|--:|--:|--:|--:|--:|\n")
 	for _, row := range rows[1:] {
+		// The run for README.md repeats this load, and its table is on the same page. A row here would give the load two figures.
+		if row.figure == singleRecordsFigure {
+			continue
+		}
 		c, err := r.compare(row.figure)
 		if err != nil {
 			return "", err

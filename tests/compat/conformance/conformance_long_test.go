@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-var update = flag.Bool("update", false, "TestConformance writes docs/reference/conformance.md")
+var update = flag.Bool("update", false, "TestConformance writes results.md")
 
 // fullCount is the number of generated exchanges for each API and version.
 const fullCount = 250
@@ -17,7 +17,7 @@ const fullCount = 250
 func TestConformance(t *testing.T) {
 	opts := options{peers: []peers.Kind{peers.Apache39, peers.Apache44}, byHand: scripts, generated: generated{count: fullCount}}
 	if *update {
-		opts.docs = "../../../docs/reference/conformance.md"
+		opts.docs = "results.md"
 	}
 	testConformance(t, opts)
 }

@@ -24,7 +24,7 @@
 // maps. Differences that are meant stand in explained_test.go, each with its reason and
 // with whose way is followed where the two Apaches differ; any other fails the run.
 //
-// TestConformance with -update writes docs/reference/conformance.md. Each version of a script is a subtest:
+// TestConformance with -update writes results.md. Each version of a script is a subtest:
 //
 //	go test -tags peers,long -v ./tests/compat/conformance -run '^TestConformance$/generated:_Fetch' -seed 7
 package conformance
