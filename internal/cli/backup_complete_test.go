@@ -31,7 +31,9 @@ func TestBackupSavesTheRestAndSaysWhatItLacks(t *testing.T) {
 			o.expect("restored 3 records", o.run(0, "restore", dir, name, "--as", "whole", "-x"))
 		},
 		"denied": func(o *operator, name string) {
-			o.run(0, "topic", "create", name, "-p", "2")
+			// A rule fails all partitions of a request, so each partition needs a leader of its own.
+			o = newOperator(o.t, []*brokertest.Broker{brokertest.Start(o.t, "brokers=2")})
+			o.run(0, "topic", "create", name, "--assignment", "1,2")
 			o.run(0, "produce", name, "-p", "0", "lost")
 			o.run(0, "produce", name, "-p", "1", "kept")
 			o.brokers[0].AddRule(brokertest.Rule{API: "Fetch", Topic: name, Partition: new(int32(0)), Error: "TOPIC_AUTHORIZATION_FAILED"})

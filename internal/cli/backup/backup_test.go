@@ -54,6 +54,13 @@ func save(t *testing.T, c *Cluster, topics ...string) *os.Root {
 	return root
 }
 
+func offsetsOf(t *testing.T, c *Cluster, name string) []Offset {
+	t.Helper()
+	topic := &Topic{Name: name}
+	must(t, new(offsetReader).read(t.Context(), c, topic)[0])
+	return topic.Offsets
+}
+
 // readAll returns the records of a topic, ordered by partition and offset.
 func readAll(t *testing.T, c *Cluster, topic string) (all []*kgo.Record) {
 	t.Helper()
@@ -196,9 +203,7 @@ func TestInterruptedRestoreLosesAndDoublesNoRecord(t *testing.T) {
 		}
 		settings, err := c.topicSettings(t.Context(), "orders", nil)
 		must(t, err)
-		offsets, err := new(offsetReader).read(t.Context(), c, "orders")
-		must(t, err)
-		return fmt.Sprint(offsets, settings, b.String())
+		return fmt.Sprint(offsetsOf(t, c, "orders"), settings, b.String())
 	}
 	if got, want := state(target), state(source); got != want || runs < 3 {
 		t.Errorf("after %d runs the target has\n%s\nand the source\n%s", runs, got, want)
@@ -225,9 +230,7 @@ func TestRestoredGroupSkipsNoRecordsOfOtherProducers(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "at the same time") || len(done.Topics) != 2 {
 		t.Errorf("the restore of %d topics ended with %v", len(done.Topics), err)
 	}
-	offsets, err := new(offsetReader).read(t.Context(), target, "orders")
-	must(t, err)
-	if !slices.Equal(offsets, []Offset{{Group: "billing"}}) {
+	if offsets := offsetsOf(t, target, "orders"); !slices.Equal(offsets, []Offset{{Group: "billing"}}) {
 		t.Errorf("offsets %v", offsets)
 	}
 }

@@ -65,9 +65,9 @@ type Cluster struct {
 	// WriteTimeout is how long a write of records is retried. The default is two minutes.
 	WriteTimeout time.Duration
 	// Registry returns the cluster's schema registry, or nil if there is none. It is called only for records that begin with
-	// a schema id, and may be called several times.
+	// a schema id, and may be called from several goroutines.
 	Registry func() (*sr.Client, error)
-	// ShowProgress, if not nil, gets a text about the records that have been read or written so far.
+	// ShowProgress, if not nil, gets a text about the records that have been read or written so far, from any goroutine.
 	ShowProgress func(format string, args ...any)
 }
 

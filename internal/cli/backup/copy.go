@@ -1,13 +1,16 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -53,22 +56,24 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	if err = cmp.Or(err, described.err()); err != nil {
 		return nil, err
 	}
-	p, topics := &Plan{target: target, retention: options.Retention}, described.topics
+	p := &Plan{target: target, retention: options.Retention}
+	p.copied = &copySource{cluster: source, lacks: &p.Lacks, ranges: map[string][]records.Range{}, isLimited: options.Max >= 0}
 	p.Warnings = described.warnings
 	if p.Lacks, err = source.hiddenTopics(ctx, options.Topics); err != nil {
 		return nil, err
 	}
-	// The registry's topic is read last, so that it has the schemas of all copied records.
-	if i := slices.Index(names, metadata.SchemasTopic); i >= 0 {
-		topics = slices.Concat(topics[:i], topics[i+1:], topics[i:i+1])
+	var topics []*Topic
+	for i := range described.topics {
+		topics = append(topics, &described.topics[i])
 	}
 	var transfers []*transfer
-	for _, topic := range topics {
-		t, err := p.scanTopicToCopy(ctx, source, topic, options)
+	for _, set := range source.setsToRead(ctx, withSchemasLast(topics)) {
+		scanned, err := p.copied.scan(ctx, set, options)
 		if err != nil {
 			return nil, err
 		}
-		transfers = append(transfers, t)
+		transfers = append(transfers, scanned...)
+		source.noteTopics("read", len(transfers), len(topics))
 	}
 	if err := p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas); err != nil {
 		return nil, err
@@ -80,56 +85,110 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	return p, nil
 }
 
-// scanTopicToCopy reads a topic of the source with its offsets and schemas.
-func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic, options CopyOptions) (t *transfer, err error) {
-	if topic.Name == metadata.SchemasTopic {
+// copySource reads the topics of a copy.
+type copySource struct {
+	cluster   *Cluster
+	lacks     *[]Lack // those of the plan
+	offsets   offsetReader
+	ranges    map[string][]records.Range // by topic and partition: what is to be copied
+	isLimited bool                       // only the newest records are wanted
+}
+
+// scan reads a set of topics with their offsets and schemas, and returns a transfer for each.
+func (s *copySource) scan(ctx context.Context, topics []*Topic, options CopyOptions) (transfers []*transfer, _ error) {
+	if topics[0].Name == metadata.SchemasTopic { // it is alone in its set
 		options = CopyOptions{Max: -1, Replicas: options.Replicas}
 	}
-	t = &transfer{Topic: topic, advice: "Delete it there, or add to it with --append."}
-	t.Replicas = options.Replicas
+	if options.Groups {
+		errs := s.offsets.read(ctx, s.cluster, topics...)
+		if err := cmp.Or(cmp.Or(errs...), IncompleteError("the copy would lack", s.offsets.lacks)); err != nil {
+			return nil, err
+		}
+	}
+	byTopic := map[string]*transfer{}
+	for i, found := range s.cluster.committedRangesOf(ctx, namesOf(topics), options.Since, s.cluster.Timeout) {
+		if err := cmp.Or(found.err, checkReadable(found.gaps, records.ErrOpenTransaction)); err != nil {
+			return nil, err
+		}
+		*s.lacks = append(*s.lacks, lacksOfGaps(found.gaps)...)
+		t := s.newTransfer(topics[i], found.ranges, options)
+		transfers, byTopic[t.Name] = append(transfers, t), t
+	}
+	err := s.read(ctx, transfers, func(r *kgo.Record) error {
+		summary := &byTopic[r.Topic].summary
+		summary.add(r)
+		s.cluster.noteProgress("checked", r.Topic, summary.records)
+		return nil
+	})
+	if err != nil || options.NoSchemas {
+		return transfers, err
+	}
+	return transfers, cmp.Or(ops.Concurrently(transfers, func(_ int, t *transfer) (err error) {
+		t.Schemas, err = s.cluster.exportSchemas(ctx, t.Name, t.summary.ids.sorted())
+		return err
+	})...)
+}
+
+// newTransfer returns the transfer of the records in the ranges of a topic, or of the newest ones of each.
+func (s *copySource) newTransfer(topic *Topic, ranges []records.Range, options CopyOptions) *transfer {
+	t := &transfer{Topic: *topic, advice: "Delete it there, or add to it with --append.", summary: newSourceSummary()}
+	t.Replicas, t.Partitions = options.Replicas, int32(len(ranges))
 	if options.Append {
 		t.onExisting = appendToExisting
 		t.advice = "Delete it there."
 	}
-	if options.Groups {
-		t.Offsets, err = p.sourceOffsets.read(ctx, source, t.Name)
-		if err = cmp.Or(err, IncompleteError("the copy would lack", p.sourceOffsets.lacks)); err != nil {
-			return nil, err
+	for i, r := range ranges {
+		if options.Max >= 0 {
+			ranges[i].Start = max(r.Start, r.End-options.Max)
 		}
 	}
-	ranges, gaps, err := source.committedRanges(ctx, t.Name, options.Since, source.Timeout)
-	if err = cmp.Or(err, checkReadable(gaps, records.ErrOpenTransaction)); err != nil {
-		return nil, err
+	s.ranges[t.Name] = ranges
+	t.source = func(ctx context.Context, each func(*kgo.Record) error) error {
+		return s.read(ctx, []*transfer{t}, each)
 	}
-	p.Lacks = append(p.Lacks, lacksOfGaps(gaps)...)
-	t.Partitions = int32(len(ranges))
-	t.source = p.topicRecordSource(source, ranges, options.Max)
-	if err := t.scanSource(ctx, source); err != nil {
-		return nil, err
-	}
-	if !options.NoSchemas {
-		t.Schemas, err = source.exportSchemas(ctx, t.Name, t.summary.ids.sorted())
-	}
-	return t, err
+	return t
 }
 
-// topicRecordSource returns the records in the ranges of one topic: the newest ones of each, if newest is not negative. It adds
-// the offsets that retention has deleted to p.Lacks, each of them once.
-func (p *Plan) topicRecordSource(source *Cluster, ranges []records.Range, newest int64) recordSource {
-	for i, r := range ranges {
-		if newest >= 0 {
-			ranges[i].Start = max(r.Start, r.End-newest)
+// read passes the records of a set of transfers to each. It adds the offsets that retention has deleted to the lacks, each of them once.
+func (s *copySource) read(ctx context.Context, set []*transfer, each func(*kgo.Record) error) error {
+	var ranges []records.Range
+	for _, t := range set {
+		ranges = append(ranges, s.ranges[t.Name]...)
+	}
+	options := records.ReadOptions{Committed: true, FixedEnd: s.isLimited && set[0].Name != metadata.SchemasTopic}
+	gaps, err := s.cluster.readAvailable(ctx, ranges, options, each)
+	if err = cmp.Or(err, checkReadable(gaps, records.ErrDeleted)); err != nil {
+		return err
+	}
+	for _, g := range gaps {
+		s.ranges[g.Topic][g.Partition].Start = g.End
+	}
+	*s.lacks = append(*s.lacks, lacksOfGaps(gaps)...)
+	return nil
+}
+
+// load reads the records of a set into memory, and makes that the source of its transfers. If each transfer read for itself, their
+// fetches would queue on the same connections, and a slow one would make the others time out.
+func (s *copySource) load(ctx context.Context, set []*transfer) error {
+	byTopic := map[string][]*kgo.Record{}
+	for _, t := range set {
+		t.source = func(_ context.Context, each func(*kgo.Record) error) error {
+			return oneByOne(each)(byTopic[t.Name])
 		}
 	}
-	return func(ctx context.Context, each func(*kgo.Record) error) error {
-		gaps, err := source.readAvailable(ctx, ranges, records.ReadOptions{Committed: true, FixedEnd: newest >= 0}, each)
-		if err = cmp.Or(err, checkReadable(gaps, records.ErrDeleted)); err != nil {
-			return err
-		}
-		for _, g := range gaps {
-			ranges[g.Partition].Start = g.End
-		}
-		p.Lacks = append(p.Lacks, lacksOfGaps(gaps)...)
+	return s.read(ctx, set, func(r *kgo.Record) error {
+		byTopic[r.Topic] = append(byTopic[r.Topic], cloneRecord(r))
 		return nil
+	})
+}
+
+// cloneRecord returns a record that shares no memory with r. A fetched record would keep the whole response alive, which can be far
+// larger than the records that are wanted.
+func cloneRecord(r *kgo.Record) *kgo.Record {
+	clone := *r
+	clone.Key, clone.Value, clone.Headers = bytes.Clone(r.Key), bytes.Clone(r.Value), slices.Clone(r.Headers)
+	for i, h := range clone.Headers {
+		clone.Headers[i] = kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)}
 	}
+	return &clone
 }

@@ -5,6 +5,8 @@
 // the target cluster whether it would accept that, and return a [Plan]. Only [Plan.Execute] changes the target cluster. So a dry run makes
 // the same plan as a real run, and then stops.
 //
+// Small topics are read and written in sets, which share their round trips; see sets.go.
+//
 // A record keeps its partition, key, value, headers and timestamp, and a schema keeps its id. Offsets begin at 0 again. The committed
 // offsets of groups are translated, so that the groups resume at the same records.
 //

@@ -6,9 +6,13 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // Offset is the offset that a group has committed in a partition of a topic.
@@ -28,27 +32,51 @@ func (c *Cluster) listGroups(ctx context.Context) (kadm.ListedGroups, error) {
 	return groups, wrapError(err, "cannot list groups")
 }
 
-// offsetReader reads the offsets of all groups in one topic after another. It asks all groups only once, because the work
+// offsetReader reads the offsets of all groups in one set of topics after another. It asks all groups only once, because the work
 // would otherwise grow with the product of topics and groups. So it misses a group that has its first offset in a topic later.
 type offsetReader struct {
 	groupsByTopic map[string][]string // nil before the first read
 	lacks         []Lack              // the groups that could not be listed or asked, whose topics are therefore not known
 }
 
-// read returns the present offsets in a topic. Callers read them before the records, so that a group may read a record twice
-// in the target, but never skips one.
-func (r *offsetReader) read(ctx context.Context, source *Cluster, topic string) ([]Offset, error) {
+// read sets the present offsets in some topics, and returns the error of each topic. Callers read them before the records, so that
+// a group may read a record twice in the target, but never skips one.
+func (r *offsetReader) read(ctx context.Context, source *Cluster, topics ...*Topic) []error {
 	if r.groupsByTopic == nil {
 		r.findGroups(ctx, source)
 	}
-	offsets, err := source.committedOffsets(ctx, topic, r.groupsByTopic[topic]...)
-	if err == nil {
-		err = source.addEnds(ctx, topic, offsets)
+	var groups []string
+	for _, t := range topics {
+		groups = append(groups, r.groupsByTopic[t.Name]...)
 	}
-	if err != nil {
-		return nil, err
+	slices.Sort(groups)
+	fetched := source.fetchAllOffsets(ctx, slices.Compact(groups))
+	errs := make([]error, len(topics))
+	for i, t := range topics {
+		t.Offsets, errs[i] = offsetsIn(t.Name, r.groupsByTopic[t.Name], fetched)
 	}
-	return offsets, nil
+	if !slices.ContainsFunc(topics, hasMetadata) {
+		return errs
+	}
+	ends := source.listTopics(ctx, namesOf(topics), source.admin().ListEndOffsets)
+	for i, t := range topics {
+		if hasMetadata(t) {
+			errs[i] = t.addEnds(ends)
+		}
+		if errs[i] != nil {
+			t.Offsets = nil
+		}
+	}
+	return errs
+}
+
+func (c *Cluster) fetchAllOffsets(ctx context.Context, groups []string) kadm.FetchOffsetsResponses {
+	if len(groups) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	return c.admin().FetchManyOffsets(ctx, groups...)
 }
 
 // findGroups finds the groups that have offsets in each topic.
@@ -58,9 +86,7 @@ func (r *offsetReader) findGroups(ctx context.Context, source *Cluster) {
 	if err != nil {
 		r.lacks = append(r.lacks, newLack("", "the offsets of groups that could not be listed", err))
 	}
-	ctx, cancel := context.WithTimeout(ctx, source.Timeout)
-	defer cancel()
-	fetched := source.admin().FetchManyOffsets(ctx, groups.Groups()...)
+	fetched := source.fetchAllOffsets(ctx, groups.Groups())
 	for _, group := range slices.Sorted(maps.Keys(fetched)) {
 		resp := fetched[group]
 		if resp.Err != nil && !errors.Is(resp.Err, kerr.GroupIDNotFound) {
@@ -82,14 +108,49 @@ func groupsOf(offsets []Offset) (groups []string) {
 	return slices.Compact(groups)
 }
 
-// committedOffsets returns the offsets of some groups in a topic.
-func (c *Cluster) committedOffsets(ctx context.Context, topic string, groups ...string) (offsets []Offset, err error) {
+// committedOffsets returns the offsets of some groups in a topic that has the given number of partitions. It asks only for these,
+// because it is called for each topic, and a group can have offsets in thousands of others.
+func (c *Cluster) committedOffsets(ctx context.Context, topic string, partitions int32, groups ...string) ([]Offset, error) {
 	if len(groups) == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	for group, resp := range c.admin().FetchManyOffsets(ctx, groups...) {
+	asked := kmsg.OffsetFetchRequestGroupTopic{Topic: topic}
+	for p := range partitions {
+		asked.Partitions = append(asked.Partitions, p)
+	}
+	req := kmsg.NewPtrOffsetFetchRequest()
+	for _, id := range groups {
+		g := kmsg.NewOffsetFetchRequestGroup()
+		g.Group, g.Topics = id, []kmsg.OffsetFetchRequestGroupTopic{asked}
+		req.Groups = append(req.Groups, g)
+	}
+	resp, err := req.RequestWith(ctx, c.Client)
+	if err != nil {
+		return nil, wrapError(err, "cannot read the offsets of groups in %s", topic)
+	}
+	fetched := kadm.FetchOffsetsResponses{}
+	for _, g := range resp.Groups {
+		var all kadm.OffsetResponses
+		for _, t := range g.Topics {
+			for _, p := range t.Partitions {
+				o := kadm.Offset{Topic: topic, Partition: p.Partition, At: p.Offset, Metadata: *cmp.Or(p.Metadata, new(""))}
+				all.Add(kadm.OffsetResponse{Offset: o, Err: kerr.ErrorForCode(p.ErrorCode)})
+			}
+		}
+		fetched[g.Group] = kadm.FetchOffsetsResponse{Fetched: all, Err: kerr.ErrorForCode(g.ErrorCode)}
+	}
+	return offsetsIn(topic, groups, fetched)
+}
+
+// offsetsIn picks the offsets of some groups in one topic, and sorts them by group and partition.
+func offsetsIn(topic string, groups []string, fetched kadm.FetchOffsetsResponses) (offsets []Offset, _ error) {
+	for _, group := range groups {
+		resp, isFetched := fetched[group]
+		if !isFetched {
+			return nil, &Error{What: "cannot read the offsets of group " + group, Why: "the response lacks the group"}
+		}
 		if resp.Err != nil && !errors.Is(resp.Err, kerr.GroupIDNotFound) {
 			return nil, wrapError(resp.Err, "cannot read the offsets of group %s", group)
 		}
@@ -130,7 +191,7 @@ func (c *Cluster) holdAtUnreadRecords(ctx context.Context, topic string, bases [
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := c.committedOffsets(ctx, topic, groupsOf(positions)...)
+	offsets, err := c.committedOffsets(ctx, topic, int32(len(bases)), groupsOf(positions)...)
 	if err != nil {
 		return nil, err
 	}
@@ -164,17 +225,19 @@ func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Off
 		all.Add(kadm.Offset{Topic: topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1, Metadata: o.Metadata})
 		byGroup[o.Group] = all
 	}
-	var errs []error
-	for group, all := range byGroup {
+	var committed atomic.Int64
+	names := groupsOf(offsets)
+	errs := make([]error, len(names))
+	ops.Concurrently(names, func(i int, group string) error {
 		limited, cancel := context.WithTimeout(ctx, c.Timeout)
-		err := c.admin().CommitWithMetadata(limited, group, topic, all[topic])
-		cancel()
-		if err == nil {
-			groups++
+		defer cancel()
+		errs[i] = c.admin().CommitWithMetadata(limited, group, topic, byGroup[group][topic])
+		if errs[i] == nil {
+			committed.Add(1)
 		}
-		errs = append(errs, err)
-	}
-	return groups, errors.Join(errs...)
+		return nil // the other groups still need their offsets
+	})
+	return int(committed.Load()), errors.Join(errs...)
 }
 
 // Groups returns the number of groups that have offsets in the topic.

@@ -135,12 +135,11 @@ func (m *Merge) writeFiles(ctx context.Context, ranges []records.Range) error {
 		return err
 	}
 	_ = os.Remove(m.inFolder(recordsName)) // of an earlier attempt; if it stays, the next step fails
-	s := &saver{source: m.cluster, dir: m.inFolder("")}
-	gaps, err := s.saveRecords(ctx, &m.Saved, m.cipher, ranges, new(schemaIDs))
+	gaps, err := m.cluster.saveRecords(ctx, m.inFolder(""), m.cipher, &recordFile{topic: &m.Saved, ranges: ranges})
 	if err = cmp.Or(err, checkReadable(gaps, nil)); err != nil {
 		return err
 	}
-	if err := platform.SyncDir(s.dir); err != nil {
+	if err := platform.SyncDir(m.inFolder("")); err != nil {
 		return err
 	}
 	return m.writeJSON(m.path(stateSuffix), m)

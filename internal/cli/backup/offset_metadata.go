@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"slices"
@@ -11,22 +10,23 @@ import (
 // there which of the following records it has finished. If these offsets mean other records in the target, it skips them.
 // So the metadata goes along only if every record of the partition keeps its offset, or if it is known to have no offsets.
 
-// addEnds sets End in the offsets that have metadata. It is called after the offsets were read, and before the records are.
-func (c *Cluster) addEnds(ctx context.Context, topic string, offsets []Offset) error {
-	if !slices.ContainsFunc(offsets, func(o Offset) bool { return o.Metadata != "" }) {
-		return nil
-	}
-	ends, err := c.listOffsets(ctx, topic, c.admin().ListEndOffsets)
+func hasMetadata(t *Topic) bool {
+	return slices.ContainsFunc(t.Offsets, func(o Offset) bool { return o.Metadata != "" })
+}
+
+// addEnds sets End in the offsets that have metadata. The ends are listed after the offsets were read, and before the records are.
+func (t *Topic) addEnds(listed listing) error {
+	ends, err := listed.of(t.Name)
 	if err != nil {
 		return err
 	}
-	for i, o := range offsets {
+	for i, o := range t.Offsets {
 		switch {
 		case o.Metadata == "" || int(o.Partition) >= len(ends):
 		case ends[o.Partition].Err == nil:
-			offsets[i].End = ends[o.Partition].Offset
+			t.Offsets[i].End = ends[o.Partition].Offset
 		case mayNameOffsets(o.Metadata): // without the end, nothing could show that it keeps its meaning
-			offsets[i].Metadata = ""
+			t.Offsets[i].Metadata = ""
 		}
 	}
 	return nil

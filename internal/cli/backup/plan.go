@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
@@ -52,7 +54,7 @@ type Plan struct {
 	// checksSchemasLate is set if the first transfer is the registry's own topic. That should bring all schemas with their
 	// ids, so those that the registry lacks are looked for only afterwards.
 	checksSchemasLate bool
-	sourceOffsets     offsetReader // of a copy
+	copied            *copySource // nil for a restore
 }
 
 // checkAndAddTransfers checks the transfers against the target, and adds them to the plan. With keepSchemas it adds their schemas too.
@@ -68,21 +70,34 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 	}
 	p.Topics = []TopicReport{}
 	listGroups := sync.OnceValues(func() (kadm.ListedGroups, error) { return p.target.listGroups(ctx) })
+	var missing [][]Schema // by transfer
+	for _, set := range setsToWrite(transfers) {
+		found := make([][]Schema, len(set))
+		errs := ops.Concurrently(set, func(i int, t *transfer) (err error) {
+			if err := t.checkTargetAccepts(ctx, p.target, there.Topics[t.Name], p.Settings, p.retention.MinMs, listGroups); err != nil {
+				return err
+			}
+			switch {
+			case keepSchemas && !p.checksSchemasLate:
+				found[i], err = p.target.schemasToImport(ctx, &t.Topic, t.summary.ids.sorted())
+			case keepSchemas && transfers[0].initialReport().Present == 0 && p.target.hasRegistryFor(&t.Topic):
+				// A registry that keeps its schemas elsewhere can have the ids already. One that has a part of _schemas is not
+				// asked, because the rest may replace what it shows.
+				_, err = p.target.missingSchemas(ctx, &t.Topic, t.summary.ids.sorted())
+			}
+			return err
+		})
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+		missing = append(missing, found...)
+		p.target.noteTopics("checked", len(missing), len(transfers))
+	}
+	p.Schemas = joinSchemas(missing)
 	var losses []error // of all topics, because one flag often has to suit them all
 	for _, t := range transfers {
-		if err := t.checkTargetAccepts(ctx, p.target, there.Topics[t.Name], p.Settings, p.retention.MinMs, listGroups); err != nil {
-			return err
-		}
-		switch {
-		case keepSchemas && !p.checksSchemasLate:
-			err = p.addSchemas(ctx, t)
-		case keepSchemas && transfers[0].initialReport().Present == 0 && p.target.hasRegistryFor(&t.Topic):
-			// A registry that keeps its schemas elsewhere can have the ids already. One that has a part of _schemas is not
-			// asked, because the rest may replace what it shows.
-			_, err = p.target.missingSchemas(ctx, &t.Topic, t.summary.ids.sorted())
-		}
-		if err != nil {
-			return err
+		if lacking := idsWithoutSchema(t.summary.ids.sorted(), t.Schemas); keepSchemas && !p.checksSchemasLate && len(lacking) > 0 {
+			p.Warnings = append(p.Warnings, lackingSchemaWarning(t.Name, lacking[0]))
 		}
 		if t.losesEncryption() {
 			p.Warnings = append(p.Warnings, t.Name+" is encrypted in the source and not in the target, where its records will be in clear")
@@ -104,26 +119,6 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 	}
 	p.transfers = transfers
 	return errors.Join(losses...)
-}
-
-func (p *Plan) addSchemas(ctx context.Context, t *transfer) error {
-	ids := t.summary.ids.sorted()
-	missing, err := p.target.schemasToImport(ctx, &t.Topic, ids)
-	if err != nil {
-		return err
-	}
-	for _, s := range missing {
-		i := slices.IndexFunc(p.Schemas, func(other Schema) bool { return other.subjectVersion() == s.subjectVersion() })
-		if i < 0 {
-			p.Schemas = append(p.Schemas, s)
-		} else if s.GUID != "" {
-			p.Schemas[i].GUID = s.GUID
-		}
-	}
-	if lacking := idsWithoutSchema(ids, t.Schemas); len(lacking) > 0 {
-		p.Warnings = append(p.Warnings, lackingSchemaWarning(t.Name, lacking[0]))
-	}
-	return nil
 }
 
 // Execute changes the target cluster, and may be called once. The report says what it has done, also with an error, and has
@@ -156,38 +151,13 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 	}
 	done.ClusterConfig = p.ClusterConfig
 	var mixed error
-	for _, t := range p.transfers {
-		if p.checksSchemasLate {
-			imported, err := p.target.importMissingSchemas(ctx, &t.Topic)
-			if err != nil {
-				return done, errors.Join(mixed, err)
-			}
-			done.Schemas = append(done.Schemas, imported...)
-		}
-		report, isInterleaved, err := t.execute(ctx, p.target)
-		done.Topics = append(done.Topics, report)
-		if len(report.heldGroups) > 0 {
-			done.Warnings = append(done.Warnings,
-				fmt.Sprintf("%s had records that these groups have not read: %s; they resume there, and will also read copied records that they had read in the source",
-					t.Name, strings.Join(report.heldGroups, ", ")))
-		}
-		if len(report.groupsWithoutMetadata) > 0 {
-			done.Warnings = append(done.Warnings, fmt.Sprintf("the records of %s have other offsets now, so the commits of these groups lose their metadata: %s; "+
-				"a consumer that notes finished records there processes them again", t.Name, strings.Join(report.groupsWithoutMetadata, ", ")))
-		}
-		switch {
-		case isInterleaved && t.onExisting == appendToExisting:
-			done.Warnings = append(done.Warnings, fmt.Sprintf("other producers, or another run of this command, have written to %s at the same time; "+
-				"groups resume no later than the first such record, and may read records twice", t.Name))
-		case isInterleaved:
-			mixed = errors.Join(mixed, &Error{What: t.Name + " may have records twice, or old ones after new ones",
-				Why: "other producers, or another run of this command, have written to it at the same time",
-				Advice: "Groups resume no later than the first such record. For an exact topic, stop the other writer, " +
-					"save its records if they are new, delete the topic, and begin again."})
-		}
+	for _, set := range setsToWrite(p.transfers) {
+		mixedInSet, err := p.executeSet(ctx, set, &done)
+		mixed = errors.Join(mixed, mixedInSet)
 		if err != nil {
 			return done, errors.Join(mixed, err)
 		}
+		p.target.noteTopics("wrote", len(done.Topics), len(p.transfers))
 	}
 	if rules, ok := p.Settings[tenant.RulesKey]; ok {
 		if err := p.target.setBrokerDefaults(ctx, map[string]string{tenant.RulesKey: rules}, false); err != nil {
@@ -196,4 +166,59 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 	}
 	done.IsComplete = true
 	return done, mixed
+}
+
+// executeSet writes several topics of a set at a time, and adds those that it has begun to done. mixed names the topics to which other
+// producers have written too.
+func (p *Plan) executeSet(ctx context.Context, set []*transfer, done *Report) (mixed, _ error) {
+	if p.checksSchemasLate {
+		imported, err := p.target.importMissingSchemas(ctx, set)
+		done.Schemas = append(done.Schemas, imported...)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if p.copied != nil && len(set) > 1 {
+		if err := p.copied.load(ctx, set); err != nil {
+			return nil, err
+		}
+	}
+	reports, isInterleaved := make([]TopicReport, len(set)), make([]bool, len(set))
+	errs := ops.Concurrently(set, func(i int, t *transfer) (err error) {
+		reports[i], isInterleaved[i], err = t.execute(ctx, p.target)
+		t.source = nil // it may hold the records
+		return err
+	})
+	for i := range errs {
+		mixed = errors.Join(mixed, done.addTopic(set[i], reports[i], isInterleaved[i]))
+	}
+	if ctx.Err() != nil { // the topics have failed for the same reason
+		return mixed, cmp.Or(errs...)
+	}
+	return mixed, errors.Join(errs...)
+}
+
+// addTopic adds what a transfer has done, with its warnings. It returns an error if other producers have spoilt the topic.
+func (r *Report) addTopic(t *transfer, report TopicReport, isInterleaved bool) error {
+	r.Topics = append(r.Topics, report)
+	if len(report.heldGroups) > 0 {
+		r.Warnings = append(r.Warnings,
+			fmt.Sprintf("%s had records that these groups have not read: %s; they resume there, and will also read copied records that they had read in the source",
+				t.Name, strings.Join(report.heldGroups, ", ")))
+	}
+	if len(report.groupsWithoutMetadata) > 0 {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the records of %s have other offsets now, so the commits of these groups lose their metadata: %s; "+
+			"a consumer that notes finished records there processes them again", t.Name, strings.Join(report.groupsWithoutMetadata, ", ")))
+	}
+	switch {
+	case isInterleaved && t.onExisting == appendToExisting:
+		r.Warnings = append(r.Warnings, fmt.Sprintf("other producers, or another run of this command, have written to %s at the same time; "+
+			"groups resume no later than the first such record, and may read records twice", t.Name))
+	case isInterleaved:
+		return &Error{What: t.Name + " may have records twice, or old ones after new ones",
+			Why: "other producers, or another run of this command, have written to it at the same time",
+			Advice: "Groups resume no later than the first such record. For an exact topic, stop the other writer, " +
+				"save its records if they are new, delete the topic, and begin again."}
+	}
+	return nil
 }

@@ -21,11 +21,22 @@ const transactionPause = 100 * time.Millisecond
 // offsetLister is a method of [ops.Admin], such as ListEndOffsets.
 type offsetLister = func(context.Context, ...string) (kadm.ListedOffsets, error)
 
-// listOffsets returns an offset or an error for each partition of a topic. The index is the partition.
-func (c *Cluster) listOffsets(ctx context.Context, topic string, list offsetLister) ([]kadm.ListedOffset, error) {
+// listing is the offsets of the partitions of some topics.
+type listing struct {
+	listed kadm.ListedOffsets
+	err    error // of all topics
+}
+
+func (c *Cluster) listTopics(ctx context.Context, topics []string, list offsetLister) (l listing) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	listed, err := list(ctx, topic)
+	l.listed, l.err = list(ctx, topics...)
+	return l
+}
+
+// of returns an offset or an error for each partition of a topic. The index is the partition.
+func (l listing) of(topic string) ([]kadm.ListedOffset, error) {
+	listed, err := l.listed, l.err
 	if whole, hasFailed := listed.Lookup(topic, -1); err == nil && hasFailed {
 		err = whole.Err
 	}
@@ -43,9 +54,9 @@ func (c *Cluster) listOffsets(ctx context.Context, topic string, list offsetList
 	return offsets, nil
 }
 
-// listPartitionOffsets is listOffsets for a caller that needs all partitions.
+// listPartitionOffsets returns the offsets of one topic, for a caller that needs all its partitions. The index is the partition.
 func (c *Cluster) listPartitionOffsets(ctx context.Context, topic string, list offsetLister) (offsets []int64, _ error) {
-	listed, err := c.listOffsets(ctx, topic, list)
+	listed, err := c.listTopics(ctx, []string{topic}, list).of(topic)
 	for p, o := range listed {
 		if o.Err != nil {
 			return nil, wrapError(o.Err, "cannot read %s-%d", topic, p)
@@ -55,31 +66,54 @@ func (c *Cluster) listPartitionOffsets(ctx context.Context, topic string, list o
 	return offsets, err
 }
 
-// committedRanges returns for each partition of a topic the offsets from a time, or from the start if the time is zero, up to the
-// last stable offset. The index is the partition.
+// topicRanges is what can be read of one topic; see committedRangesOf.
+type topicRanges struct {
+	ranges []records.Range // the index is the partition
+	gaps   []records.Gap
+	err    error
+}
+
+// committedRanges is committedRangesOf for one topic.
+func (c *Cluster) committedRanges(ctx context.Context, topic string, since time.Time, patience time.Duration) ([]records.Range, []records.Gap, error) {
+	found := c.committedRangesOf(ctx, []string{topic}, since, patience)[0]
+	return found.ranges, found.gaps, found.err
+}
+
+// committedRangesOf returns for each partition of some topics the offsets from a time, or from the start if the time is zero, up to the
+// last stable offset. The result is in the order of topics.
 //
 // The records behind an open transaction have been acknowledged, but cannot be read yet. So the function waits, for at most patience,
 // until the transactions that are open now have ended. The gaps have the offsets behind those that have not. They also have the
 // partitions whose offsets are not known; the ranges of these are empty.
-func (c *Cluster) committedRanges(ctx context.Context, topic string, since time.Time, patience time.Duration) ([]records.Range, []records.Gap, error) {
-	ends, err := c.listOffsets(ctx, topic, c.admin().ListEndOffsets)
-	if err != nil {
-		return nil, nil, err
-	}
-	stable, err := c.awaitStableOffsets(ctx, topic, ends, patience)
-	if err != nil {
-		return nil, nil, err
-	}
+func (c *Cluster) committedRangesOf(ctx context.Context, topics []string, since time.Time, patience time.Duration) []topicRanges {
 	first := c.admin().ListStartOffsets
 	if !since.IsZero() {
 		first = func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
 			return c.admin().ListOffsetsAfterMilli(ctx, since.UnixMilli(), topics...)
 		}
 	}
-	starts, err := c.listOffsets(ctx, topic, first)
-	if err != nil {
-		return nil, nil, err
+	var stable, starts listing
+	ends := c.listTopics(ctx, topics, c.admin().ListEndOffsets)
+	if ends.err == nil {
+		stable = c.awaitStableOffsets(ctx, topics, ends.listed, patience)
 	}
+	if ends.err == nil && stable.err == nil {
+		starts = c.listTopics(ctx, topics, first)
+	}
+	all := make([]topicRanges, len(topics))
+	for i, topic := range topics {
+		topicEnds, endsErr := ends.of(topic)
+		topicStable, stableErr := stable.of(topic)
+		topicStarts, startsErr := starts.of(topic)
+		all[i].err = cmp.Or(endsErr, stableErr, startsErr)
+		if all[i].err == nil {
+			all[i].ranges, all[i].gaps = rangesBetween(topic, topicStarts, topicStable, topicEnds)
+		}
+	}
+	return all
+}
+
+func rangesBetween(topic string, starts, stable, ends []kadm.ListedOffset) ([]records.Range, []records.Gap) {
 	ranges, gaps := make([]records.Range, len(ends)), []records.Gap(nil)
 	for p, end := range ends {
 		r := &ranges[p]
@@ -97,21 +131,21 @@ func (c *Cluster) committedRanges(ctx context.Context, topic string, since time.
 			gaps = append(gaps, records.Gap{Range: behind, Err: records.ErrOpenTransaction})
 		}
 	}
-	return ranges, gaps, nil
+	return ranges, gaps
 }
 
-// awaitStableOffsets returns the last stable offsets of a topic, once they have reached the given ends or patience is over.
-func (c *Cluster) awaitStableOffsets(ctx context.Context, topic string, ends []kadm.ListedOffset, patience time.Duration) ([]kadm.ListedOffset, error) {
-	isBehind := func(o kadm.ListedOffset) bool {
-		return o.Err == nil && int(o.Partition) < len(ends) && o.Offset < ends[o.Partition].Offset
-	}
+// awaitStableOffsets returns the last stable offsets of some topics, once they have reached the given ends or patience is over.
+func (c *Cluster) awaitStableOffsets(ctx context.Context, topics []string, ends kadm.ListedOffsets, patience time.Duration) listing {
 	for began := time.Now(); ; {
-		stable, err := c.listOffsets(ctx, topic, c.admin().ListCommittedOffsets)
-		if err != nil || !slices.ContainsFunc(stable, isBehind) || time.Since(began) >= patience {
-			return stable, err
+		stable, isBehind := c.listTopics(ctx, topics, c.admin().ListCommittedOffsets), false
+		stable.listed.Each(func(o kadm.ListedOffset) {
+			isBehind = isBehind || (o.Err == nil && o.Offset < ends[o.Topic][o.Partition].Offset)
+		})
+		if stable.err != nil || !isBehind || time.Since(began) >= patience {
+			return stable
 		}
 		if err := pace.Sleep(ctx, transactionPause); err != nil {
-			return nil, err
+			return listing{err: err}
 		}
 	}
 }

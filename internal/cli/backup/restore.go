@@ -82,7 +82,10 @@ func topicsToRestore(m *Manifest, options RestoreOptions) ([]Topic, error) {
 		if err != nil {
 			return nil, err
 		}
-		topics = slices.DeleteFunc(topics, func(t Topic) bool { return !slices.Contains(chosen, t.Name) })
+		topics = slices.DeleteFunc(topics, func(t Topic) bool {
+			_, isChosen := slices.BinarySearch(chosen, t.Name)
+			return !isChosen
+		})
 	}
 	if options.As != "" && (len(options.Topics) == 0 || len(topics) != 1) {
 		return nil, &Error{What: "cannot restore as " + options.As, Why: "that needs the name of exactly one topic"}

@@ -3,23 +3,20 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -33,13 +30,14 @@ type SaveOptions struct {
 
 // saver is one call of Save.
 type saver struct {
-	source   *Cluster
-	dir      string
-	options  SaveOptions
-	offsets  offsetReader
-	warnings []string
-	lacks    []Lack
-	outage   error // why no further topic is tried
+	source     *Cluster
+	dir        string
+	options    SaveOptions
+	offsets    offsetReader
+	warnings   []string
+	unknownIDs map[string]string // by topic: the warning about an id without a schema
+	lacks      []Lack
+	outage     error // why no further topic is tried
 }
 
 // Save writes a backup to a directory that is new or empty, and syncs it. The backup has all topics with their settings, and
@@ -48,7 +46,7 @@ func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions)
 	if files, _ := os.ReadDir(dir); len(files) > 0 {
 		return nil, nil, &Error{What: "cannot write a backup to " + dir, Why: "it is not empty"}
 	}
-	s := &saver{source: source, dir: dir, options: options}
+	s := &saver{source: source, dir: dir, options: options, unknownIDs: map[string]string{}}
 	m, chosen, err := s.manifestWithoutRecords(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -57,27 +55,32 @@ func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions)
 	if options.Keys != nil {
 		m.OperatorKey, m.cipher, suffix = options.Keys[0].String(), keys.NewCipher(backupPurpose, keys.New()), ".json.gz.encrypted"
 	}
-	for _, t := range m.Topics {
-		if m.cipher == nil && t.isEncrypted() && slices.Contains(chosen, t.Name) {
+	var topics []*Topic
+	for i := range m.Topics {
+		t := &m.Topics[i]
+		if _, isChosen := slices.BinarySearch(chosen, t.Name); !isChosen {
+			continue
+		}
+		if m.cipher == nil && t.isEncrypted() {
 			return nil, nil, &Error{What: "cannot save " + t.Name + " in clear", Why: "the topic is encrypted", Advice: "Name a key for the backup with --key-file."}
 		}
+		// The number keeps names apart that differ only in case, for file systems that ignore case.
+		t.File = fmt.Sprintf("%d-%.100s%s", i, t.Name, suffix)
+		topics = append(topics, t)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, err
 	}
-	// The registry's topic is saved last, so that it has the schemas of all saved records.
-	if i := slices.Index(chosen, metadata.SchemasTopic); i >= 0 {
-		chosen = append(slices.Delete(chosen, i, i+1), metadata.SchemasTopic)
-	}
-	for _, name := range chosen {
-		i := slices.IndexFunc(m.Topics, func(t Topic) bool { return t.Name == name })
-		// The number keeps names apart that differ only in case, for file systems that ignore case.
-		m.Topics[i].File = fmt.Sprintf("%d-%.100s%s", i, name, suffix)
-		err := s.saveTopic(ctx, &m.Topics[i], m.cipher)
+	saved := 0
+	for _, set := range source.setsToRead(ctx, withSchemasLast(topics)) {
+		err := s.saveSet(ctx, set, m.cipher)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, nil, err
 		}
+		saved += len(set)
+		source.noteTopics("saved", saved, len(topics))
 	}
+	s.warnings = append(s.warnings, slices.Sorted(maps.Values(s.unknownIDs))...)
 	m.Lacks = append(s.lacks, s.offsets.lacks...)
 	err = writeSynced(filepath.Join(dir, manifestName), func(w io.Writer) error {
 		content, err := json.MarshalIndent(m, "", " ")
@@ -130,76 +133,112 @@ func (s *saver) manifestWithoutRecords(ctx context.Context) (m *Manifest, chosen
 	return m, chosen, err
 }
 
-// saveTopic writes the file of a topic, and fills in what the manifest says about its records. What the cluster does not deliver
-// becomes a lack. The error is that of the file, or of ctx.
-func (s *saver) saveTopic(ctx context.Context, t *Topic, c *keys.Cipher) error {
-	ranges, gaps, err := s.prepareTopic(ctx, t)
-	if err != nil {
-		t.File, t.Offsets = "", nil
-		s.lacks = append(s.lacks, newLack(t.Name, "the records of "+t.Name, err))
-		return nil
+// withSchemasLast moves the registry's topic to the end, so that it is read when it has the schemas of all records of the others.
+func withSchemasLast(topics []*Topic) []*Topic {
+	if i := slices.IndexFunc(topics, func(t *Topic) bool { return t.Name == metadata.SchemasTopic }); i >= 0 {
+		return slices.Concat(topics[:i], topics[i+1:], topics[i:i+1])
 	}
-	t.Partitions = max(t.Partitions, int32(len(ranges)))
-	var ids schemaIDs
-	unread, err := s.saveRecords(ctx, t, c, ranges, &ids)
-	s.lacks = append(s.lacks, lacksOfGaps(append(unread, gaps...))...)
-	if err != nil || s.options.NoSchemas {
+	return topics
+}
+
+// saveSet saves a set of topics. One topic can make a request fail or hang for all that share it, for example if its disk does. So each
+// topic that lacks something because of a failure is saved once more, alone.
+func (s *saver) saveSet(ctx context.Context, set []*Topic, c *keys.Cipher) error {
+	unsaved, firstLack := map[string]Topic{}, len(s.lacks)
+	for _, t := range set {
+		unsaved[t.Name] = *t
+	}
+	if err := s.saveTopics(ctx, set, c); err != nil || len(set) == 1 {
 		return err
 	}
-	if t.Schemas, err = s.source.exportSchemas(ctx, t.Name, ids.sorted()); err != nil {
-		s.lacks = append(s.lacks, newLack(t.Name, "the schemas of "+t.Name, err))
-	} else if lacking := idsWithoutSchema(ids.sorted(), t.Schemas); len(lacking) > 0 {
-		s.warnings = append(s.warnings, lackingSchemaWarning(t.Name, lacking[0]))
+	hasFailed := map[string]bool{}
+	for _, l := range s.lacks[firstLack:] {
+		if !errors.Is(l.cause, records.ErrDeleted) && !errors.Is(l.cause, records.ErrOpenTransaction) {
+			hasFailed[l.Topic] = true
+		}
+	}
+	if len(hasFailed) > 0 && s.outage == nil {
+		_, s.outage = s.source.metadata(ctx)
+	}
+	for _, t := range set {
+		if !hasFailed[t.Name] || s.outage != nil { // during an outage, the part that is saved is better than nothing
+			continue
+		}
+		*t = unsaved[t.Name]
+		s.lacks = slices.DeleteFunc(s.lacks, func(l Lack) bool { return l.Topic == t.Name })
+		if err := os.Remove(filepath.Join(s.dir, t.File)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := s.saveTopics(ctx, []*Topic{t}, c); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// prepareTopic reads the offsets of groups into t, and then finds the ranges to save.
-func (s *saver) prepareTopic(ctx context.Context, t *Topic) (ranges []records.Range, gaps []records.Gap, err error) {
-	if s.outage != nil {
-		return nil, nil, s.outage
+// saveTopics writes the files of a set of topics, and fills in what the manifest says about their records. What the cluster does not
+// deliver becomes a lack. The error is that of a file, or of ctx.
+func (s *saver) saveTopics(ctx context.Context, topics []*Topic, c *keys.Cipher) error {
+	files := s.prepareTopics(ctx, topics)
+	unread, err := s.source.saveRecords(ctx, s.dir, c, files...)
+	s.lacks = append(s.lacks, lacksOfGaps(unread)...)
+	if err != nil || s.options.NoSchemas {
+		return err
 	}
-	if t.Offsets, err = s.offsets.read(ctx, s.source, t.Name); err != nil {
-		s.lacks = append(s.lacks, newLack(t.Name, "the offsets of groups in "+t.Name, err))
+	errs := make([]error, len(files))
+	ops.Concurrently(files, func(i int, f *recordFile) error {
+		f.topic.Schemas, errs[i] = s.source.exportSchemas(ctx, f.topic.Name, f.ids.sorted())
+		return nil // the schemas of the other topics are still wanted
+	})
+	for i, f := range files {
+		t := f.topic
+		if errs[i] != nil {
+			s.lacks = append(s.lacks, newLack(t.Name, "the schemas of "+t.Name, errs[i]))
+		} else if lacking := idsWithoutSchema(f.ids.sorted(), t.Schemas); len(lacking) > 0 {
+			s.unknownIDs[t.Name] = lackingSchemaWarning(t.Name, lacking[0])
+		}
 	}
-	if ranges, gaps, err = s.source.committedRanges(ctx, t.Name, time.Time{}, s.source.Timeout); err != nil {
-		// If the whole cluster is gone, each further topic would wait for its own timeouts before the saved ones became usable.
-		_, s.outage = s.source.metadata(ctx)
-	}
-	return ranges, gaps, err
+	return nil
 }
 
-// saveRecords writes the committed records of ranges to the file of a topic, and notes their number, checksum and schemas. It returns
-// the offsets that it could not read.
-func (s *saver) saveRecords(ctx context.Context, t *Topic, c *keys.Cipher, ranges []records.Range, ids *schemaIDs) (gaps []records.Gap, _ error) {
-	sum := sha256.New()
-	err := writeSynced(filepath.Join(s.dir, t.File), func(w io.Writer) (err error) {
-		file := newFileWriter(io.MultiWriter(w, sum), c, t.File)
-		compressed, _ := gzip.NewWriterLevel(file, gzip.BestSpeed) // cannot fail: the level is valid
-		encoder := json.NewEncoder(compressed)
-		gaps, err = s.source.readAvailable(ctx, ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
-			t.Records++
-			ids.add(r)
-			s.source.noteProgress("saved", t.Name, t.Records)
-			line := records.NewJSON(r)
-			line.Codec = r.Attrs.CompressionType()
-			return encoder.Encode(line)
-		})
-		if err != nil {
-			return err
+// prepareTopics reads the offsets of groups into the topics, and then finds the ranges to save. It returns a file for each topic that
+// has ranges.
+func (s *saver) prepareTopics(ctx context.Context, topics []*Topic) (files []*recordFile) {
+	giveUp := func(t *Topic, err error) {
+		t.File, t.Offsets = "", nil
+		s.lacks = append(s.lacks, newLack(t.Name, "the records of "+t.Name, err))
+	}
+	if s.outage != nil {
+		for _, t := range topics {
+			giveUp(t, s.outage)
 		}
-		if err := compressed.Close(); err != nil {
-			return err
+		return nil
+	}
+	for i, err := range s.offsets.read(ctx, s.source, topics...) {
+		if name := topics[i].Name; err != nil {
+			s.lacks = append(s.lacks, newLack(name, "the offsets of groups in "+name, err))
 		}
-		return file.Flush()
-	})
-	t.SHA256 = hex.EncodeToString(sum.Sum(nil))
-	return gaps, err
+	}
+	for i, found := range s.source.committedRangesOf(ctx, namesOf(topics), time.Time{}, s.source.Timeout) {
+		t := topics[i]
+		if found.err != nil {
+			giveUp(t, found.err)
+			continue
+		}
+		t.Partitions = max(t.Partitions, int32(len(found.ranges)))
+		s.lacks = append(s.lacks, lacksOfGaps(found.gaps)...)
+		files = append(files, &recordFile{topic: t, ranges: found.ranges})
+	}
+	if len(files) == 0 {
+		// If the whole cluster is gone, each further set would wait for its own timeouts before the saved ones became usable.
+		_, s.outage = s.source.metadata(ctx)
+	}
+	return files
 }
 
 // writeSynced creates a file that only its owner can read, and syncs it to disk. On error it removes the file.
 func writeSynced(name string, write func(io.Writer) error) error {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := createPrivate(name)
 	if err != nil {
 		return err
 	}

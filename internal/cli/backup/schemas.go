@@ -336,16 +336,61 @@ func (c *Cluster) hasRegistryFor(t *Topic) bool {
 	return registry != nil || err != nil
 }
 
-// importMissingSchemas imports the schemas of a topic that the registry lacks although the topic _schemas has been written: the
+// importMissingSchemas imports the schemas of some topics that the registry lacks although the topic _schemas has been written: the
 // registry of the source or of the target keeps its schemas elsewhere. A cluster without a registry is left as it is.
-func (c *Cluster) importMissingSchemas(ctx context.Context, t *Topic) (imported []Schema, err error) {
-	if !c.hasRegistryFor(t) {
-		return nil, nil
-	}
-	if imported, err = c.schemasToImport(ctx, t, nil); err != nil {
+func (c *Cluster) importMissingSchemas(ctx context.Context, set []*transfer) ([]Schema, error) {
+	found := make([][]Schema, len(set))
+	errs := ops.Concurrently(set, func(i int, t *transfer) (err error) {
+		if c.hasRegistryFor(&t.Topic) {
+			found[i], err = c.schemasToImport(ctx, &t.Topic, nil)
+		}
+		return err
+	})
+	if err := cmp.Or(errs...); err != nil {
 		return nil, err
 	}
-	return imported, c.importSchemas(ctx, imported)
+	missing := joinSchemas(found)
+	if err := c.importSchemas(ctx, missing); err != nil {
+		return nil, err
+	}
+	return missing, nil
+}
+
+// joinSchemas returns the schemas of several topics in their order, and each version once.
+func joinSchemas(byTopic [][]Schema) (all []Schema) {
+	index := map[sr.SubjectVersion]int{}
+	for _, s := range slices.Concat(byTopic...) {
+		i, isKnown := index[s.subjectVersion()]
+		if !isKnown {
+			index[s.subjectVersion()] = len(all)
+			all = append(all, s)
+		} else if s.GUID != "" {
+			all[i].GUID = s.GUID
+		}
+	}
+	return all
+}
+
+// splitByReferences returns the versions of each subject that refers to no schema, and those of all other subjects. The former
+// depend on nothing but the earlier versions of their subject. Both keep their order.
+func splitByReferences(schemas []Schema) (independent [][]Schema, referring []Schema) {
+	refers, index := map[string]bool{}, map[string]int{}
+	for _, s := range schemas {
+		refers[s.Subject] = refers[s.Subject] || len(s.Content.References) > 0
+	}
+	for _, s := range schemas {
+		i, isKnown := index[s.Subject]
+		switch {
+		case refers[s.Subject]:
+			referring = append(referring, s)
+		case isKnown:
+			independent[i] = append(independent[i], s)
+		default:
+			index[s.Subject] = len(independent)
+			independent = append(independent, []Schema{s})
+		}
+	}
+	return independent, referring
 }
 
 // isAlreadyImported reports whether a registry has a version already. It returns an error if the version or its id means something
@@ -393,13 +438,24 @@ func (c *Cluster) importSchemas(ctx context.Context, schemas []Schema) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range schemas {
-		if err := ctx.Err(); err != nil {
-			return err
+	inOrder := func(some []Schema) error {
+		for _, s := range some {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := c.importSchema(ctx, registry, &s); err != nil {
+				return &Error{What: fmt.Sprintf("cannot import version %d of %s with the id %d, so no record with it was written", s.Version, s.Subject, s.ID), Err: err}
+			}
 		}
-		if err := c.importSchema(ctx, registry, &s); err != nil {
-			return &Error{What: fmt.Sprintf("cannot import version %d of %s with the id %d, so no record with it was written", s.Version, s.Subject, s.ID), Err: err}
-		}
+		return nil
+	}
+	independent, referring := splitByReferences(schemas)
+	errs := ops.Concurrently(independent, func(_ int, versions []Schema) error { return inOrder(versions) })
+	if err := cmp.Or(errs...); err != nil {
+		return err
+	}
+	if err := inOrder(referring); err != nil {
+		return err
 	}
 	// A deleted version cannot be referred to, so deletions come last, and those of referring schemas first.
 	for _, s := range slices.Backward(schemas) {

@@ -57,28 +57,35 @@ type sourceSummary struct {
 	codecs         codecBytes
 }
 
+func newSourceSummary() sourceSummary {
+	return sourceSummary{byPartition: map[int32]int64{}, bytes: map[int32]int64{}, oldestStamped: math.MaxInt64}
+}
+
+func (s *sourceSummary) add(r *kgo.Record) {
+	ms := r.Timestamp.UnixMilli()
+	if s.records == 0 {
+		s.oldest = ms
+	}
+	s.records++
+	s.byPartition[r.Partition]++
+	s.batchBytes = max(s.batchBytes, records.BatchBytes(r))
+	s.oldest = min(s.oldest, ms)
+	if ms >= 0 {
+		s.oldestStamped = min(s.oldestStamped, ms)
+	}
+	s.bytes[r.Partition] += storedBytes(r)
+	s.newest = max(s.newest, ms)
+	s.hasNullKey = s.hasNullKey || r.Key == nil
+	s.ids.add(r)
+	s.codecs.add(r)
+}
+
 // scanSource reads all records of the source once. c shows the progress.
 func (t *transfer) scanSource(ctx context.Context, c *Cluster) error {
-	s := &t.summary
-	s.byPartition, s.bytes, s.oldestStamped = map[int32]int64{}, map[int32]int64{}, math.MaxInt64
+	t.summary = newSourceSummary()
 	return t.source(ctx, func(r *kgo.Record) error {
-		ms := r.Timestamp.UnixMilli()
-		if s.records == 0 {
-			s.oldest = ms
-		}
-		s.records++
-		c.noteProgress("checked", t.Name, s.records)
-		s.byPartition[r.Partition]++
-		s.batchBytes = max(s.batchBytes, records.BatchBytes(r))
-		s.oldest = min(s.oldest, ms)
-		if ms >= 0 {
-			s.oldestStamped = min(s.oldestStamped, ms)
-		}
-		s.bytes[r.Partition] += storedBytes(r)
-		s.newest = max(s.newest, ms)
-		s.hasNullKey = s.hasNullKey || r.Key == nil
-		s.ids.add(r)
-		s.codecs.add(r)
+		t.summary.add(r)
+		c.noteProgress("checked", t.Name, t.summary.records)
 		return nil
 	})
 }

@@ -102,16 +102,13 @@ func (c *Chunk) decodeOrGap(decompressor kgo.Decompressor) ([]*kgo.Record, []Gap
 	return read, nil
 }
 
-// giveUp stops reading the partition that an error of fetchOnce names, or all if it names none. It returns their unread offsets.
+// giveUp stops reading the partitions that have failed, or all if an error of fetchOnce names none. It returns their unread offsets.
 func (r *reader) giveUp(err error) (gaps []Gap) {
-	failed, namesPartition := errors.AsType[*ReadError](err)
-	if namesPartition {
-		err = failed.Err
-	}
+	_, namesPartition := errors.AsType[*ReadError](err)
 	r.unread = slices.DeleteFunc(takeTurns(r.unread), func(c *cursor) bool {
-		hasFailed := !namesPartition || (c.Topic == failed.Topic && c.Partition == failed.Partition)
+		hasFailed := !namesPartition || c.fatal != nil
 		if hasFailed {
-			gaps = append(gaps, Gap{Range: c.Range, Err: err})
+			gaps = append(gaps, Gap{Range: c.Range, Err: cmp.Or(c.fatal, err)})
 		}
 		return hasFailed
 	})

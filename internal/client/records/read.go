@@ -160,12 +160,15 @@ type cursor struct {
 	leader  int32        // -1 if it has to be looked up
 	epoch   int32        // leader epoch of the offset before Start; -1 if unknown
 	err     error        // why the last fetch failed, or nil
+	fatal   error        // why no further fetch can help, or nil
 
 	hasAdvanced bool // by the response that is being handled
 	isUnstable  bool // the last fetch has stopped at the last stable offset; only with MarksAborted
 }
 
+// failure notes an error that ends the read of the partition, and returns it as a [ReadError].
 func (c *cursor) failure(err error) error {
+	c.fatal = err
 	return &ReadError{Topic: c.Topic, Partition: c.Partition, Offset: c.Start, Err: err}
 }
 
@@ -221,7 +224,8 @@ func (r *reader) nextRound() roundKind {
 	return plainRound
 }
 
-// fetchOnce sends one fetch to each leader, and reports whether any partition has advanced.
+// fetchOnce sends one fetch to each leader, and reports whether any partition has advanced. It returns the first fatal error, but
+// notes all of them in their cursors. A caller that goes on with the other partitions would otherwise need a round for each.
 func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()
@@ -250,14 +254,11 @@ func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 	}
 	wg.Wait()
 	for i, leader := range leaders {
-		advanced, err := r.handleFetchResponse(ctx, byLeader[leader], responses[i], errs[i])
-		if err != nil {
-			return false, err
-		}
-		moved = moved || advanced
+		advanced, fatal := r.handleFetchResponse(ctx, byLeader[leader], responses[i], errs[i])
+		moved, err = moved || advanced, cmp.Or(err, fatal)
 	}
 	r.unread = takeTurns(r.unread)
-	return moved, nil
+	return moved, err
 }
 
 // takeTurns returns the unfinished cursors, with those last that have just advanced. A response has room for only some partitions.
@@ -277,7 +278,7 @@ func takeTurns(cursors []*cursor) []*cursor {
 	return append(waiting, served...)
 }
 
-func (r *reader) findLeaders(ctx context.Context) error {
+func (r *reader) findLeaders(ctx context.Context) (fatal error) {
 	topics := map[string]bool{}
 	for _, c := range r.unread {
 		if c.leader < 0 {
@@ -310,11 +311,12 @@ func (r *reader) findLeaders(ctx context.Context) error {
 		if ok && topic.Partitions[i].Leader >= 0 {
 			c.leader = topic.Partitions[i].Leader
 			c.topicID = cmp.Or(c.topicID, topic.TopicID)
-		} else if err := c.noteRetriable(cmp.Or(err, kerr.ErrorForCode(topic.ErrorCode), error(kerr.LeaderNotAvailable))); err != nil {
-			return err
+			continue
 		}
+		failure := c.noteRetriable(cmp.Or(err, kerr.ErrorForCode(topic.ErrorCode), error(kerr.LeaderNotAvailable)))
+		fatal = cmp.Or(fatal, failure)
 	}
-	return nil
+	return fatal
 }
 
 // buildFetchRequest returns a fetch without a session. A topic can be in it several times, as in those of Java's client.
@@ -346,7 +348,7 @@ func (r *reader) buildFetchRequest(cursors []*cursor, leaders int) *kmsg.FetchRe
 }
 
 // handleFetchResponse advances the cursors of one leader by its response, or by the error of its request.
-func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, resp *kmsg.FetchResponse, err error) (moved bool, _ error) {
+func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, resp *kmsg.FetchResponse, err error) (moved bool, firstFatal error) {
 	type key struct {
 		topic     string
 		topicID   kadm.TopicID // from v13 on, a response has the id instead of the name
@@ -389,13 +391,11 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		case !mayWithhold && r.readableEnd(p) >= c.End: // the high watermark of a new leader can still be lower
 			fatal = r.handleEmptyFetch(ctx, c)
 		}
-		if fatal != nil {
-			return false, fatal
-		}
+		firstFatal = cmp.Or(firstFatal, fatal)
 		c.hasAdvanced = c.Start > before
 		moved = moved || c.hasAdvanced
 	}
-	return moved, nil
+	return moved, firstFatal
 }
 
 // isBehindOpenTransaction reports whether a partition has records from an offset on that a fetch of committed records cannot get yet.
