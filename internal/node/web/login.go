@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
@@ -246,10 +247,7 @@ func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token str
 // password guessing.
 func (s *Server) recordFailureAndDelay(r *http.Request, c *connection, mechanism string, reason error) {
 	s.recordFailedLogin(c, mechanism, reason)
-	select {
-	case <-time.After(s.opts.Context.Config().Broker().Network.ConnectionFailedAuthDelay):
-	case <-r.Context().Done():
-	}
+	_ = pace.Sleep(r.Context(), s.opts.Context.Config().Broker().Network.ConnectionFailedAuthDelay) // the client may have gone
 }
 
 // auditLogin writes a login to the audit log. A client with a certificate, or without a login, is recorded once for each

@@ -13,7 +13,7 @@ func TestOtherMachinesGetOnlyProbes(t *testing.T) {
 	b := new(fakeBroker)
 	b.ready.Store(true)
 	s.SetBroker(b)
-	s.probesOnly = true
+	s.opts.ProbesOnly = true
 	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, s.listener.Addr())
 	for from, isLocal := range map[string]bool{"127.0.0.1:1000": true, "10.0.0.7:1000": false} {
 		for path, isProbe := range map[string]bool{"/livez": true, "/readyz": true, "/metrics": false, "/": false} {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 const (
@@ -72,10 +74,5 @@ func timedProfile(w http.ResponseWriter, r *http.Request, seconds int, start fun
 		return
 	}
 	defer stop()
-	done := time.NewTimer(duration)
-	defer done.Stop()
-	select {
-	case <-done.C:
-	case <-r.Context().Done():
-	}
+	_ = pace.Sleep(r.Context(), duration)
 }

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,24 +42,18 @@ type Options struct {
 
 // Server is an open administration port. Before SetBroker the process counts as alive, but not as ready.
 type Server struct {
-	listener   net.Listener
-	server     *http.Server
-	version    string
-	host       string   // host part of Options.Address
-	hosts      []string // see Options.Hosts
-	loopback   bool     // only this machine reaches the port
-	noDebug    bool     // see Options.NoDebug
-	probesOnly bool     // see Options.ProbesOnly
-	broker     atomic.Pointer[health.Monitored]
-	slots      chan struct{}
+	listener net.Listener
+	server   *http.Server
+	opts     Options
+	host     string // host part of Options.Address
+	loopback bool   // only this machine reaches the port
+	broker   atomic.Pointer[health.Monitored]
+	slots    chan struct{}
 }
 
 // Listen opens the port and serves it until Close.
 func Listen(ctx context.Context, opts Options) (*Server, error) {
-	logger := opts.Logger
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
+	logger := cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	host, _, err := net.SplitHostPort(opts.Address)
 	if err != nil {
 		return nil, fmt.Errorf("administration port %q: it is host:port: %w", opts.Address, err)
@@ -67,8 +62,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("administration port: %w", err)
 	}
-	s := &Server{listener: listener, version: opts.Version, host: host, hosts: opts.Hosts, noDebug: opts.NoDebug, probesOnly: opts.ProbesOnly,
-		slots: make(chan struct{}, maxRequests)}
+	s := &Server{listener: listener, opts: opts, host: host, slots: make(chan struct{}, maxRequests)}
 	s.server = &http.Server{
 		Handler:           s.guard(s.routes()),
 		ReadHeaderTimeout: headerTimeout,
@@ -78,9 +72,8 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 		ConnContext:       withConnection,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
-	if addr, ok := netip.AddrFromSlice(listener.Addr().(*net.TCPAddr).IP); ok && addr.Unmap().IsLoopback() {
-		s.loopback = true
-	} else if !opts.ProbesOnly {
+	s.loopback = addressOf(listener.Addr()).IsLoopback()
+	if !s.loopback && !opts.ProbesOnly {
 		logger.Warn("the administration port has no authentication and is open to other machines", "address", s.Address())
 	}
 	go func() {
@@ -102,7 +95,7 @@ func (s *Server) Close() error { return s.server.Close() }
 
 // Monitoring returns the pages /metrics, /livez and /readyz about a broker, for a listener on which clients log in.
 func Monitoring(version string, b health.Monitored) http.Handler {
-	s := &Server{version: version}
+	s := &Server{opts: Options{Version: version}}
 	s.SetBroker(b)
 	return s.monitoringRoutes()
 }
@@ -119,7 +112,7 @@ func (s *Server) routes() http.Handler {
 	mux := s.monitoringRoutes()
 	addProfileRoutes(mux)
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, "barnabas "+s.version+"\n\n/metrics\n/metrics?partitions=false\n/livez\n/readyz\n/debug/pprof/\n")
+		fmt.Fprint(w, "barnabas "+s.opts.Version+"\n\n/metrics\n/metrics?partitions=false\n/livez\n/readyz\n/debug/pprof/\n")
 	})
 	return mux
 }
@@ -144,11 +137,11 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			http.Error(w, "the Host header names another server: use an address of this one", http.StatusMisdirectedRequest)
 			return
 		}
-		if !isRemotelyAccessiblePath(r.URL.Path) && s.noDebug {
+		if !isRemotelyAccessiblePath(r.URL.Path) && s.opts.NoDebug {
 			http.Error(w, "this path is turned off by barnabas.admin.debug.enable=false", http.StatusForbidden)
 			return
 		}
-		if (!isRemotelyAccessiblePath(r.URL.Path) || (s.probesOnly && !isProbe(r.URL.Path))) && !isLocal(r) {
+		if (!isRemotelyAccessiblePath(r.URL.Path) || (s.opts.ProbesOnly && !isProbe(r.URL.Path))) && !isLocal(r) {
 			http.Error(w, "this path is served only to the local machine: connect to localhost there, for example through ssh or kubectl port-forward",
 				http.StatusForbidden)
 			return
@@ -209,7 +202,7 @@ func (s *Server) isKnownHostHeader(r *http.Request) bool {
 	if host == "localhost" || (s.host != "" && host == strings.ToLower(s.host)) {
 		return true
 	}
-	if isRemotelyAccessiblePath(r.URL.Path) && slices.ContainsFunc(s.hosts, func(name string) bool { return strings.EqualFold(name, host) }) {
+	if isRemotelyAccessiblePath(r.URL.Path) && slices.ContainsFunc(s.opts.Hosts, func(name string) bool { return strings.EqualFold(name, host) }) {
 		return true
 	}
 	own, err := os.Hostname()
@@ -230,7 +223,7 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	} else {
 		fmt.Fprintln(w, "ok")
 	}
-	if s.probesOnly && !isLocal(r) {
+	if s.opts.ProbesOnly && !isLocal(r) {
 		return
 	}
 	for _, problem := range (*b).Problems() {
@@ -240,7 +233,7 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) writeMetrics(out *exposition.Writer, r *http.Request) {
 	out.Gauge("barnabas_info", "The program's version.")
-	out.Int(1, "version", s.version)
+	out.Int(1, "version", s.opts.Version)
 	b := s.broker.Load()
 	out.Gauge("barnabas_broker_ready", "1 while clients are served.")
 	out.Bool(b != nil && (*b).Ready())

@@ -310,7 +310,7 @@ func TestOtherMachinesSeeNoProfilesAndACLs(t *testing.T) {
 		{name: "an HTTP proxy on loopback", from: "127.0.0.1", to: "127.0.0.1", header: "X-Forwarded-For"},
 		{name: "turned off", from: "127.0.0.1", to: "127.0.0.1", noDebug: true},
 	} {
-		s.noDebug = tt.noDebug
+		s.opts.NoDebug = tt.noDebug
 		for path, isPublic := range map[string]bool{"/debug/pprof/": false, "/debug/pprof/heap": false, "/metrics": true, "/livez": true} {
 			if got := status(path, tt.from, tt.to, tt.header); (got != http.StatusForbidden) != (tt.isServed || isPublic) {
 				t.Errorf("%s, %s: status %d", tt.name, path, got)

@@ -127,7 +127,5 @@ func (c *apiRequest) deleteContext() (_ any, err error) {
 	if c.subject, err = parseContext(c.PathValue("context")); err != nil {
 		return nil, err
 	}
-	return noContent{}, c.who.Administer(c.auditResource(), "delete the context", func() error {
-		return c.change(func(s *State) ([]record, error) { return s.planDeleteContext(c.subject) })
-	})
+	return noContent{}, c.administer("delete the context", func(s *State) ([]record, error) { return s.planDeleteContext(c.subject) })
 }

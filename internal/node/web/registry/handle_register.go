@@ -322,9 +322,8 @@ func (c *apiRequest) importVersion(given submittedSchema) error {
 	if err := authorizeGlobalChange(c.who); err != nil {
 		return err
 	}
-	return c.who.Administer(c.auditResource(), fmt.Sprint("import a schema with the id ", given.id), func() error {
-		return c.change(func(s *State) ([]record, error) { return s.planImportVersion(c.subject, given) })
-	})
+	return c.administer(fmt.Sprint("import a schema with the id ", given.id),
+		func(s *State) ([]record, error) { return s.planImportVersion(c.subject, given) })
 }
 
 // checkCompatibility reports whether a schema is compatible with one version, or with all versions that the subject's

@@ -367,11 +367,9 @@ func (c *apiRequest) deleteSubject() (any, error) {
 	}
 	var numbers []int
 	forGood := c.boolParameter("permanent")
-	err := c.who.Administer(c.auditResource(), deleteActionName(forGood), func() error {
-		return c.change(func(s *State) (records []record, err error) {
-			numbers, records, err = s.planDeleteSubject(c.subject, forGood)
-			return records, err
-		})
+	err := c.administer(deleteActionName(forGood), func(s *State) (records []record, err error) {
+		numbers, records, err = s.planDeleteSubject(c.subject, forGood)
+		return records, err
 	})
 	return numbers, c.explainHiddenReferences(err)
 }
@@ -418,11 +416,9 @@ func (c *apiRequest) deleteVersion() (any, error) {
 	}
 	forGood := c.boolParameter("permanent")
 	deleted := 0
-	err = c.who.Administer(c.auditResource(), deleteActionName(forGood)+" version "+c.PathValue("version"), func() error {
-		return c.change(func(s *State) (records []record, err error) {
-			deleted, records, err = s.planDeleteVersion(c.subject, number, forGood)
-			return records, err
-		})
+	err = c.administer(deleteActionName(forGood)+" version "+c.PathValue("version"), func(s *State) (records []record, err error) {
+		deleted, records, err = s.planDeleteVersion(c.subject, number, forGood)
+		return records, err
 	})
 	return deleted, c.explainHiddenReferences(err)
 }

@@ -95,14 +95,12 @@ func (c *apiRequest) putConfig() (any, error) {
 			return nil, err
 		}
 		var response configBody
-		err = c.who.Administer(c.auditResource(), describeConfigUpdate(update), func() error {
-			return c.change(func(s *State) (records []record, err error) {
-				if !mayAlter && !s.keepsSettings(c.subject, update) {
-					return nil, errMoved
-				}
-				response.Settings, records, err = s.planUpdateConfig(c.subject, update, c.mayUseReservedMemory())
-				return records, err
-			})
+		err = c.administer(describeConfigUpdate(update), func(s *State) (records []record, err error) {
+			if !mayAlter && !s.keepsSettings(c.subject, update) {
+				return nil, errMoved
+			}
+			response.Settings, records, err = s.planUpdateConfig(c.subject, update, c.mayUseReservedMemory())
+			return records, err
 		})
 		if !errors.Is(err, errMoved) {
 			if response.Level != "" {
@@ -171,11 +169,9 @@ func (c *apiRequest) deleteConfig() (any, error) {
 		return nil, err
 	}
 	var before Settings
-	err := c.who.Administer(c.auditResource(), "compatibility=", func() error {
-		return c.change(func(s *State) (records []record, err error) {
-			before, records, err = s.planRemoveConfig(c.subject)
-			return records, err
-		})
+	err := c.administer("compatibility=", func(s *State) (records []record, err error) {
+		before, records, err = s.planRemoveConfig(c.subject)
+		return records, err
 	})
 	return before, err
 }
@@ -211,7 +207,7 @@ func (c *apiRequest) putMode() (any, error) {
 		return nil, err
 	}
 	if body.Mode == nil {
-		return body, c.changeMode("", func(s *State) ([]record, error) { return s.modeRemovals(c.subject, false), nil })
+		return body, c.administer("mode=", func(s *State) ([]record, error) { return s.modeRemovals(c.subject, false), nil })
 	}
 	name := strings.ToUpper(*body.Mode)
 	switch {
@@ -225,7 +221,7 @@ func (c *apiRequest) putMode() (any, error) {
 	if err := c.checkAddition(); err != nil {
 		return nil, err
 	}
-	return modeBody{&name}, c.changeMode(name, func(s *State) ([]record, error) {
+	return modeBody{&name}, c.administer("mode="+name, func(s *State) ([]record, error) {
 		if name == modeImport && !c.boolParameter("force") {
 			if err := s.checkImportable(c.subject); err != nil {
 				return nil, err
@@ -246,7 +242,7 @@ func (c *apiRequest) deleteMode() (any, error) {
 		note = " (recursive)"
 	}
 	var before modeBody
-	err := c.changeMode(note, func(s *State) ([]record, error) {
+	err := c.administer("mode="+note, func(s *State) ([]record, error) {
 		switch own, ok := s.modes[c.subject]; {
 		case ok:
 			before.Mode = &own.name
@@ -258,8 +254,4 @@ func (c *apiRequest) deleteMode() (any, error) {
 		return s.modeRemovals(c.subject, recursive), nil
 	})
 	return before, err
-}
-
-func (c *apiRequest) changeMode(name string, decide func(*State) ([]record, error)) error {
-	return c.who.Administer(c.auditResource(), "mode="+name, func() error { return c.change(decide) })
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/quota"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 // quotaClientID is the client id used to look up quotas for requests to the registry.
@@ -43,12 +44,8 @@ func (c *apiRequest) throttle() error {
 	if !c.who.Context.Quotas.Limits().Any(quota.Request) {
 		return nil
 	}
-	if wait := c.who.ChargeRequestTime(quotaClientID, 0); wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-c.Context().Done():
-			return context.Canceled
-		}
+	if wait := c.who.ChargeRequestTime(quotaClientID, 0); wait > 0 && pace.Sleep(c.Context(), wait) != nil {
+		return context.Canceled
 	}
 	c.meter = &workMeter{since: time.Now()}
 	return nil
@@ -72,4 +69,9 @@ func (c *apiRequest) change(decide func(*State) ([]record, error)) error {
 		}
 		return decide(s)
 	})
+}
+
+// administer is change with an event in the audit log.
+func (c *apiRequest) administer(what string, decide func(*State) ([]record, error)) error {
+	return c.who.Administer(c.auditResource(), what, func() error { return c.change(decide) })
 }

@@ -70,6 +70,27 @@ func TestCommitAfterSeekCommitsThePosition(t *testing.T) {
 	})
 }
 
+// A coordinator writes a commit as one batch, and each of its records has the name of the group.
+func TestCommitAboveTheSizeOfABatchSucceeds(t *testing.T) {
+	const partitions = 80
+	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "group.initial.rebalance.delay.ms=0")
+	b.CreateTopics(brokertest.Topic{Name: "orders", Partitions: partitions})
+	c := caller{t: t, url: "http://" + b.Address("HTTP")}
+	var offsets []string
+	for p := range partitions {
+		offsets = append(offsets, fmt.Sprintf(`{"topic":"orders","partition":%d,"offset":-1}`, p))
+	}
+	body := `{"offsets":[` + strings.Join(offsets, ",") + `]}`
+	instance := c.newInstance(strings.Repeat("g", 14_000), `{"auto.commit.enable":false}`)
+	c.do("POST", instance+"/offsets", jsonV2, body, 204, "")
+	c.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 204, "")
+	c.await(instance+"/assignments", "", fmt.Sprintf(`"partition":%d`, partitions-1))
+	c.do("POST", instance+"/offsets", jsonV2, strings.ReplaceAll(body, "-1", "6"), 204, "")
+	for _, p := range []int{0, partitions - 1} {
+		c.do("GET", instance+"/offsets", jsonV2, fmt.Sprintf(`{"partitions":[{"topic":"orders","partition":%d}]}`, p), 200, `"offset":7`)
+	}
+}
+
 func TestPositionOutsideTheLogIsReset(t *testing.T) {
 	forBothKinds(t, `"auto.commit.enable":false`, func(c caller, instance string) {
 		c.seek(instance, 100)

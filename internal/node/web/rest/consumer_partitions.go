@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -145,13 +144,10 @@ func (i *consumerInstance) positions() positions {
 // for other groups, so it leaves out those that the client of this request may not describe. The caller holds i.mu.
 func (i *consumerInstance) visibleAssignment(c *apiRequest) []topicPartition {
 	list := []topicPartition{}
-	for p := range i.positions() {
+	for _, p := range ops.SortedPartitions(i.positions()) {
 		if c.who.MayQuietly(acl.Describe, acl.Topic(p.Topic)) {
 			list = append(list, topicPartition(p))
 		}
 	}
-	slices.SortFunc(list, func(a, b topicPartition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
 	return list
 }

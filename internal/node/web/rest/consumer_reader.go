@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -194,7 +193,7 @@ func (r *reader) correctPosition(ctx context.Context, f kgo.FetchError) error {
 
 // commit commits the offsets that a function returns. For a member of a group, it calls that function again when no rebalance can
 // interfere, because the commit may have waited for one. A partition that the function no longer names is left out.
-func (r *reader) commit(ctx context.Context, offsets func() kadm.Offsets) (err error) {
+func (r *reader) commit(ctx context.Context, offsets func() kadm.Offsets) error {
 	if !r.isSubscribed() {
 		return ops.CommitWithoutMember(ctx, kadm.NewClient(r.client), r.group, offsets())
 	}
@@ -218,17 +217,7 @@ func (r *reader) commit(ctx context.Context, offsets func() kadm.Offsets) (err e
 	offsets().Each(func(o kadm.Offset) {
 		named[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = positionAt(o.At)
 	})
-	r.client.CommitOffsetsSync(ctx, byTopic(named, unchanged), func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, failure error) {
-		if err = failure; err != nil {
-			return
-		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
-			}
-		}
-	})
-	return err
+	return ops.CommitAsMember(ctx, r.client, r.group, byTopic(named, unchanged))
 }
 
 // commitPositions commits the position in each partition that the consumer has.

@@ -25,9 +25,12 @@ func withBody[T any](response func(*apiRequest, T) (any, error)) endpoint {
 	}}
 }
 
+// noBody is the body of a request without fields.
+type noBody struct{}
+
 // withoutBody returns an endpoint that rejects a body with any field.
 func withoutBody(response func(*apiRequest) (any, error)) endpoint {
-	return withBody(func(c *apiRequest, _ struct{}) (any, error) { return response(c) })
+	return withBody(func(c *apiRequest, _ noBody) (any, error) { return response(c) })
 }
 
 // routesV2 returns the endpoints of v2 by route. A route is a pattern of [http.ServeMux], followed by the names of its query
@@ -35,15 +38,15 @@ func withoutBody(response func(*apiRequest) (any, error)) endpoint {
 func routesV2() map[string]endpoint {
 	const instance = " /consumers/{group}/instances/{instance}"
 	return map[string]endpoint{
-		"GET /brokers": withoutBody((*apiRequest).brokers),
-		"GET /topics":  withoutBody((*apiRequest).topics),
+		"GET /brokers": withAdmin(query.brokersV2),
+		"GET /topics":  withAdmin(query.topicsV2),
 
-		"GET /topics/{topic}":                                withoutBody((*apiRequest).topicWithConfigs),
+		"GET /topics/{topic}":                                withAdmin(query.topicWithConfigs),
 		"POST /topics/{topic}":                               {(*apiRequest).produce},
-		"GET /topics/{topic}/partitions":                     withoutBody((*apiRequest).partitions),
-		"GET /topics/{topic}/partitions/{partition}":         withoutBody((*apiRequest).partition),
+		"GET /topics/{topic}/partitions":                     withAdmin(query.partitionsV2),
+		"GET /topics/{topic}/partitions/{partition}":         withAdmin(query.partition),
 		"POST /topics/{topic}/partitions/{partition}":        {(*apiRequest).produce},
-		"GET /topics/{topic}/partitions/{partition}/offsets": withoutBody((*apiRequest).partitionOffsets),
+		"GET /topics/{topic}/partitions/{partition}/offsets": withAdmin(query.partitionOffsets),
 
 		"POST /consumers/{group}":                       withBody((*apiRequest).createConsumer),
 		"DELETE" + instance:                             withoutBody((*apiRequest).deleteConsumer),

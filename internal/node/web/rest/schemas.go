@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
@@ -130,9 +131,7 @@ func (s *schemaAccess) versionInSubject(id int, subject string) (int, error) {
 		return 0, err
 	}
 	found, err := s.registry.LookupSchema(ctx, subject, schema)
-	rejection, isDenial := errors.AsType[*sr.ResponseError](err)
-	isAbsent := isDenial && rejection.StatusCode == http.StatusNotFound
-	if isAbsent || (err == nil && found.ID != id) {
+	if ops.RegistryStatus(err) == http.StatusNotFound || (err == nil && found.ID != id) {
 		return 0, errorf(codeSchemaNotFound, "The schema %d is not a version of the subject %.300s", id, subject)
 	}
 	return found.Version, err
@@ -162,12 +161,7 @@ func (s *schemaAccess) clientError(err error) error {
 // withConversionSlot waits for a conversion slot (see maxConverting) and then calls f. The time of f counts for the caller's
 // request_percentage quota. A caller that is over it waits first, without a slot.
 func (s *schemaAccess) withConversionSlot(f func() ([]byte, error)) ([]byte, error) {
-	if s.throttle > 0 {
-		select {
-		case <-time.After(s.throttle):
-		case <-s.c.Context().Done():
-		}
-	}
+	_ = pace.Sleep(s.c.Context(), s.throttle) // the context is checked below
 	release, err := s.c.h.convertingOf.acquire(s.c.Context(), s.c.who.Client())
 	if err != nil {
 		return nil, err

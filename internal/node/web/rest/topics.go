@@ -23,18 +23,14 @@ func withAdminClient[T any](c *apiRequest, f func(context.Context, *ops.Admin) (
 	return f(kadm.WithAuthorizedOps(c.Context()), ops.NewAdmin(client, requestTimeout, nil))
 }
 
-func (c *apiRequest) brokers() (any, error) {
-	return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) {
-		list, err := a.ListBrokers(ctx)
-		return map[string][]int32{"brokers": slices.Sorted(slices.Values(list.NodeIDs()))}, err
-	})
+func (q query) brokersV2(noBody) (any, error) {
+	list, err := q.admin.ListBrokers(q.ctx)
+	return map[string][]int32{"brokers": slices.Sorted(slices.Values(list.NodeIDs()))}, err
 }
 
-func (c *apiRequest) topics() (any, error) {
-	return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) {
-		list, err := a.ListTopics(ctx)
-		return append([]string{}, list.Names()...), err
-	})
+func (q query) topicsV2(noBody) (any, error) {
+	list, err := q.admin.ListTopics(q.ctx)
+	return append([]string{}, list.Names()...), err
 }
 
 type replicaV2 struct {
@@ -62,36 +58,28 @@ func toPartitionsV2(t kadm.TopicDetail) []partitionV2 {
 }
 
 // describeTopic returns the topic that the path names.
-func (c *apiRequest) describeTopic() (kadm.TopicDetail, error) {
-	return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (kadm.TopicDetail, error) {
-		name := c.PathValue("topic")
-		m, err := a.TopicMetadata(ctx, name)
-		return m.Topics[name], err
-	})
+func (q query) describeTopic() (kadm.TopicDetail, error) {
+	name := q.PathValue("topic")
+	m, err := q.admin.TopicMetadata(q.ctx, name)
+	return m.Topics[name], err
 }
 
 // topicWithConfigs returns a topic with its settings. A caller that may not see the settings gets the topic without them.
-func (c *apiRequest) topicWithConfigs() (any, error) {
-	t, err := c.describeTopic()
+func (q query) topicWithConfigs(noBody) (any, error) {
+	t, err := q.describeTopic()
 	if err != nil {
 		return nil, err
 	}
-	settings, err := withAdminClient(c, func(ctx context.Context, a *ops.Admin) (map[string]string, error) {
-		settings := map[string]string{}
-		if !c.who.MayQuietly(acl.DescribeConfigs, acl.Topic(t.Topic)) {
-			return settings, nil
-		}
-		described, err := a.DescribeTopicConfigs(ctx, t.Topic)
-		if err != nil {
-			return nil, err
-		}
+	settings := map[string]string{}
+	if q.who.MayQuietly(acl.DescribeConfigs, acl.Topic(t.Topic)) {
+		var described kadm.ResourceConfigs
+		described, err = q.admin.DescribeTopicConfigs(q.ctx, t.Topic)
 		for _, r := range described {
 			for _, s := range r.Configs {
 				settings[s.Key] = s.MaybeValue()
 			}
 		}
-		return settings, nil
-	})
+	}
 	return struct {
 		Name       string            `json:"name"`
 		Configs    map[string]string `json:"configs"`
@@ -99,44 +87,41 @@ func (c *apiRequest) topicWithConfigs() (any, error) {
 	}{t.Topic, settings, toPartitionsV2(t)}, err
 }
 
-func (c *apiRequest) partitions() (any, error) {
-	t, err := c.describeTopic()
+func (q query) partitionsV2(noBody) (any, error) {
+	t, err := q.describeTopic()
 	return toPartitionsV2(t), err
 }
 
-func (c *apiRequest) partition() (any, error) {
-	t, err := c.describeTopic()
+func (q query) partition(noBody) (none partitionV2, _ error) {
+	t, err := q.describeTopic()
 	if err != nil {
-		return nil, err
+		return none, err
 	}
-	n, err := parsePartition(c.PathValue("partition"))
+	n, err := parsePartition(q.PathValue("partition"))
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	for _, p := range toPartitionsV2(t) {
 		if p.Partition == n {
 			return p, nil
 		}
 	}
-	return nil, errorf(codePartitionNotFound, "Partition not found.")
+	return none, errorf(codePartitionNotFound, "Partition not found.")
 }
 
-func (c *apiRequest) partitionOffsets() (any, error) {
-	start, end, err := c.logOffsets()
+func (q query) partitionOffsets(noBody) (any, error) {
+	start, end, err := q.logOffsets()
 	return map[string]int64{"beginning_offset": start, "end_offset": end}, err
 }
 
 // logOffsets returns the log start offset and the high watermark of the partition that the path names.
-func (c *apiRequest) logOffsets() (start, end int64, err error) {
-	found, err := c.partition()
+func (q query) logOffsets() (start, end int64, err error) {
+	found, err := q.partition(noBody{})
 	if err != nil {
 		return 0, 0, err
 	}
-	p := protocol.TopicPartition{Topic: c.PathValue("topic"), Partition: found.(partitionV2).Partition}
-	offsets, err := withAdminClient(c, func(ctx context.Context, a *ops.Admin) ([2]int64, error) {
-		first := ops.ListOffsets(ctx, a.AsClient(), []protocol.TopicPartition{p}, ops.EarliestOffset)[p]
-		last := ops.ListOffsets(ctx, a.AsClient(), []protocol.TopicPartition{p}, ops.LatestOffset)[p]
-		return [2]int64{first.Offset, last.Offset}, cmp.Or(first.Err, last.Err)
-	})
-	return offsets[0], offsets[1], err
+	p := protocol.TopicPartition{Topic: q.PathValue("topic"), Partition: found.Partition}
+	first := ops.ListOffsets(q.ctx, q.admin.AsClient(), []protocol.TopicPartition{p}, ops.EarliestOffset)[p]
+	last := ops.ListOffsets(q.ctx, q.admin.AsClient(), []protocol.TopicPartition{p}, ops.LatestOffset)[p]
+	return first.Offset, last.Offset, cmp.Or(first.Err, last.Err)
 }

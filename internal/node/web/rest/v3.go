@@ -35,9 +35,9 @@ func routesV3() map[string]endpoint {
 
 		"GET" + cluster + "/topics?includeAuthorizedOperations": listOf(topicsV3),
 		"GET" + topic + "?include_authorized_operations":        oneOf(topicsV3),
-		"POST" + cluster + "/topics":                            withBody((*apiRequest).createTopicV3),
-		"PATCH" + topic:                                         withBody((*apiRequest).addPartitionsV3),
-		"DELETE" + topic:                                        withoutBody((*apiRequest).deleteTopicV3),
+		"POST" + cluster + "/topics":                            withAdmin(query.createTopicV3),
+		"PATCH" + topic:                                         withAdmin(query.addPartitionsV3),
+		"DELETE" + topic:                                        withAdmin(query.deleteTopicV3),
 		"POST" + topic + "/records":                             {(*apiRequest).produceV3},
 		"GET" + cluster + "/topics/-/configs":                   listOf(topicConfigs.lister()),
 
@@ -61,17 +61,17 @@ func routesV3() map[string]endpoint {
 		"GET" + group + "/lag-summary":                         oneOf(lagSummaryV3),
 
 		"GET" + cluster + "/acls" + aclFilter:    listOf(aclsV3),
-		"DELETE" + cluster + "/acls" + aclFilter: withoutBody((*apiRequest).deleteACLsV3),
-		"POST" + cluster + "/acls":               withBody((*apiRequest).createACLV3),
-		"POST" + cluster + "/acls:batch":         withBody((*apiRequest).createACLsV3),
+		"DELETE" + cluster + "/acls" + aclFilter: withAdmin(query.deleteACLsV3),
+		"POST" + cluster + "/acls":               withAdmin(query.createACLV3),
+		"POST" + cluster + "/acls:batch":         withAdmin(query.createACLsV3),
 	}
 	for path, scope := range map[string]configScope{topic + "/configs": topicConfigs,
 		broker + "/configs": brokerConfigs, cluster + "/broker-configs": clusterConfigs} {
 		routes["GET"+path] = listOf(scope.lister())
 		routes["GET"+path+"/{name}"] = oneOf(scope.lister())
-		routes["PUT"+path+"/{name}"] = withBody(scope.set)
-		routes["DELETE"+path+"/{name}"] = withoutBody(scope.reset)
-		routes["POST"+path+":alter"] = withBody(scope.alterMany)
+		routes["PUT"+path+"/{name}"] = withAdmin(scope.set)
+		routes["DELETE"+path+"/{name}"] = withAdmin(scope.reset)
+		routes["POST"+path+":alter"] = withAdmin(scope.alterMany)
 	}
 	return routes
 }
@@ -89,74 +89,71 @@ type lister struct {
 	find func(q query, emit func(path string, f fields)) error
 }
 
-// query is a request of v3, with an admin client that has the caller's permissions.
+// query is a request, with an admin client that has the caller's permissions.
 type query struct {
 	*apiRequest
 	ctx   context.Context
 	admin *ops.Admin
 }
 
-func (c *apiRequest) withQuery(f func(query) (any, error)) (any, error) {
-	return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) {
-		return f(query{apiRequest: c, ctx: ctx, admin: a})
+// withAdmin is [withBody] for a handler that needs an admin client. T is noBody if the request has no fields.
+func withAdmin[T, R any](response func(query, T) (R, error)) endpoint {
+	return withBody(func(c *apiRequest, body T) (any, error) {
+		return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (R, error) { return response(query{c, ctx, a}, body) })
 	})
 }
 
 // listOf returns an endpoint for all that a lister finds. A list can be long, so each resource is written when it is found. After
 // an error in the middle, the JSON lacks its end.
 func listOf(l lister) endpoint {
-	return withoutBody(func(c *apiRequest) (any, error) {
-		return c.withQuery(func(q query) (any, error) {
-			links, e, count := c.newLinker(), json.NewEncoder(c.w), 0
-			e.SetEscapeHTML(false)
-			begin := func() {
-				self, _ := json.Marshal(links.base + c.URL.RequestURI())
-				c.w.Header().Set("Content-Type", "application/json")
-				_, _ = io.WriteString(c.w, `{"kind":"`+l.kind+`List","metadata":{"self":`+string(self)+`,"next":null},"data":[`)
-			}
-			err := l.find(q, func(path string, f fields) {
-				count++
-				if count == 1 {
-					begin()
-				} else {
-					_, _ = io.WriteString(c.w, ",")
-				}
-				_ = e.Encode(links.resource(l.kind, path, f)) // the client may have gone
-			})
-			if count == 0 && err != nil {
-				return nil, err
-			}
-			if count == 0 {
+	return withAdmin(func(q query, _ noBody) (any, error) {
+		links, e, count := q.newLinker(), json.NewEncoder(q.w), 0
+		e.SetEscapeHTML(false)
+		begin := func() {
+			self, _ := json.Marshal(links.base + q.URL.RequestURI())
+			q.w.Header().Set("Content-Type", "application/json")
+			_, _ = io.WriteString(q.w, `{"kind":"`+l.kind+`List","metadata":{"self":`+string(self)+`,"next":null},"data":[`)
+		}
+		err := l.find(q, func(path string, f fields) {
+			count++
+			if count == 1 {
 				begin()
+			} else {
+				_, _ = io.WriteString(q.w, ",")
 			}
-			if err == nil {
-				_, _ = io.WriteString(c.w, "]}\n")
-			}
-			return responded, nil
+			_ = e.Encode(links.resource(l.kind, path, f)) // the client may have gone
 		})
+		if count == 0 && err != nil {
+			return nil, err
+		}
+		if count == 0 {
+			begin()
+		}
+		if err == nil {
+			_, _ = io.WriteString(q.w, "]}\n")
+		}
+		return responded, nil
 	})
 }
 
 // oneOf returns an endpoint for the resource of a lister that has the path of the request.
 func oneOf(l lister) endpoint {
-	return withoutBody(func(c *apiRequest) (any, error) {
-		return c.withQuery(func(q query) (found any, err error) {
-			var segments []any
-			for _, escaped := range strings.Split(c.URL.EscapedPath(), "/")[4:] { // those after /v3/clusters/ID
-				segment, _ := url.PathUnescape(escaped)
-				segments = append(segments, segment)
+	return withAdmin(func(q query, _ noBody) (found any, err error) {
+		var segments []any
+		for _, escaped := range strings.Split(q.URL.EscapedPath(), "/")[4:] { // those after /v3/clusters/ID
+			segment, _ := url.PathUnescape(escaped)
+			segments = append(segments, segment)
+		}
+		wanted := pathOf(segments...)
+		err = l.find(q, func(path string, f fields) {
+			if path == wanted {
+				found = q.newLinker().resource(l.kind, path, f)
 			}
-			wanted := pathOf(segments...)
-			err = l.find(q, func(path string, f fields) {
-				if path == wanted {
-					found = c.newLinker().resource(l.kind, path, f)
-				}
-			})
-			if err == nil && found == nil {
-				err = errorf(http.StatusNotFound, "%s %.500s cannot be found.", strings.TrimPrefix(l.kind, "Kafka"), wanted)
-			}
-			return found, err
 		})
+		if err == nil && found == nil {
+			err = errorf(http.StatusNotFound, "%s %.500s cannot be found.", strings.TrimPrefix(l.kind, "Kafka"), wanted)
+		}
+		return found, err
 	})
 }
 

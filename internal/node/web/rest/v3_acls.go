@@ -41,13 +41,13 @@ func (a aclV3) parse() (b acl.Binding, err error) {
 // aclFilter builds an ACL filter from the query parameters. If resource_name, principal or host is absent, it matches everything. If
 // resource_type, pattern_type, operation or permission is absent, the argument missing is used as its value. If missing is empty, these
 // four parameters are required.
-func (c *apiRequest) aclFilter(missing string) (acl.Filter, error) {
-	get := func(name string) string { return cmp.Or(c.query.Get(name), missing) }
+func (q query) aclFilter(missing string) (acl.Filter, error) {
+	get := func(name string) string { return cmp.Or(q.query.Get(name), missing) }
 	optional := func(name string) *string {
-		if !c.query.Has(name) {
+		if !q.query.Has(name) {
 			return nil
 		}
-		return new(c.query.Get(name))
+		return new(q.query.Get(name))
 	}
 	b, err := aclV3{ResourceType: get("resource_type"), PatternType: get("pattern_type"), Operation: get("operation"), Permission: get("permission")}.parse()
 	return acl.Filter{ResourceType: b.ResourceType, PatternType: b.PatternType, Operation: b.Operation, Permission: b.Permission,
@@ -84,34 +84,32 @@ var aclsV3 = lister{"KafkaAcl", func(q query, emit func(string, fields)) error {
 	return err
 }}
 
-func (c *apiRequest) deleteACLsV3() (any, error) {
-	filter, err := c.aclFilter("")
+func (q query) deleteACLsV3(noBody) (any, error) {
+	filter, err := q.aclFilter("")
 	if err != nil {
 		return nil, err
 	}
-	return c.withQuery(func(q query) (any, error) {
-		deleted, errs := ops.DeleteACLs(q.ctx, q.admin.AsClient(), []acl.Filter{filter})
-		links, data := c.newLinker(), []fields{}
-		for _, b := range deleted {
-			path, f := aclFields(b)
-			data = append(data, links.resource(aclsV3.kind, path, f))
-		}
-		return fields{"data": data}, errs[0]
-	})
+	deleted, errs := ops.DeleteACLs(q.ctx, q.admin.AsClient(), []acl.Filter{filter})
+	links, data := q.newLinker(), []fields{}
+	for _, b := range deleted {
+		path, f := aclFields(b)
+		data = append(data, links.resource(aclsV3.kind, path, f))
+	}
+	return fields{"data": data}, errs[0]
 }
 
-func (c *apiRequest) createACLV3(req aclV3) (any, error) {
-	_, err := c.createACLsV3(aclListV3{[]aclV3{req}})
+func (q query) createACLV3(req aclV3) (any, error) {
+	_, err := q.createACLsV3(aclListV3{[]aclV3{req}})
 	b, _ := req.parse()
 	path, _ := aclFields(b)
-	return createdResponse{location: c.newLinker().url(path)}, err
+	return createdResponse{location: q.newLinker().url(path)}, err
 }
 
 type aclListV3 struct {
 	Data []aclV3 `json:"data" required:"true"`
 }
 
-func (c *apiRequest) createACLsV3(req aclListV3) (any, error) {
+func (q query) createACLsV3(req aclListV3) (any, error) {
 	var bindings []acl.Binding
 	for _, a := range req.Data {
 		b, err := a.parse()
@@ -124,7 +122,5 @@ func (c *apiRequest) createACLsV3(req aclListV3) (any, error) {
 		}
 		bindings = append(bindings, b)
 	}
-	return c.withQuery(func(q query) (any, error) {
-		return noContent{}, ops.JoinErrors(ops.CreateACLs(q.ctx, q.admin.AsClient(), bindings))
-	})
+	return noContent{}, ops.JoinErrors(ops.CreateACLs(q.ctx, q.admin.AsClient(), bindings))
 }

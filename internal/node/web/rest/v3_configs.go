@@ -103,12 +103,12 @@ type configValueV3 struct {
 	Value string `json:"value" required:"true"`
 }
 
-func (s configScope) set(c *apiRequest, req configValueV3) (any, error) {
-	return s.alter(c, false, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: c.PathValue("name"), Value: &req.Value})
+func (s configScope) set(q query, req configValueV3) (any, error) {
+	return s.alter(q, false, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: q.PathValue("name"), Value: &req.Value})
 }
 
-func (s configScope) reset(c *apiRequest) (any, error) {
-	return s.alter(c, false, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpDelete, Key: c.PathValue("name")})
+func (s configScope) reset(q query, _ noBody) (any, error) {
+	return s.alter(q, false, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpDelete, Key: q.PathValue("name")})
 }
 
 type configChangesV3 struct {
@@ -120,7 +120,7 @@ type configChangesV3 struct {
 	ValidateOnly bool `json:"validate_only"`
 }
 
-func (s configScope) alterMany(c *apiRequest, req configChangesV3) (any, error) {
+func (s configScope) alterMany(q query, req configChangesV3) (any, error) {
 	var changes []ops.ConfigChange
 	for _, d := range req.Data {
 		switch operation := cmp.Or(d.Operation, "SET"); {
@@ -132,15 +132,13 @@ func (s configScope) alterMany(c *apiRequest, req configChangesV3) (any, error) 
 			return nil, errorf(http.StatusBadRequest, "The operation for %.200s must be SET with a value, or DELETE without one", d.Name)
 		}
 	}
-	return s.alter(c, req.ValidateOnly, changes...)
+	return s.alter(q, req.ValidateOnly, changes...)
 }
 
-func (s configScope) alter(c *apiRequest, validateOnly bool, changes ...ops.ConfigChange) (any, error) {
-	return c.withQuery(func(q query) (any, error) {
-		owners, err := s.owners(q)
-		if err == nil {
-			err = ops.JoinErrors(ops.AlterConfigs(q.ctx, q.admin.AsClient(), ops.EditsOf(s.resourceType, owners, changes...), validateOnly))
-		}
-		return noContent{}, err
-	})
+func (s configScope) alter(q query, validateOnly bool, changes ...ops.ConfigChange) (any, error) {
+	owners, err := s.owners(q)
+	if err == nil {
+		err = ops.JoinErrors(ops.AlterConfigs(q.ctx, q.admin.AsClient(), ops.EditsOf(s.resourceType, owners, changes...), validateOnly))
+	}
+	return noContent{}, err
 }

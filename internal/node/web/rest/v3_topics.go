@@ -229,7 +229,7 @@ func (a *replicaAssignments) readFrom(r *requestReader) error {
 	return err
 }
 
-func (c *apiRequest) createTopicV3(req topicRequestV3) (any, error) {
+func (q query) createTopicV3(req topicRequestV3) (any, error) {
 	const brokerDefault = -1
 	partitions, replicas := *cmp.Or(req.Partitions, new(int32(brokerDefault))), *cmp.Or(req.Replication, new(int16(brokerDefault)))
 	if len(req.Assignment) > 0 && int(partitions) == len(req.Assignment) {
@@ -244,38 +244,32 @@ func (c *apiRequest) createTopicV3(req topicRequestV3) (any, error) {
 		named[s.Name] = true
 		configs = append(configs, [2]string{s.Name, s.Value})
 	}
-	return c.withQuery(func(q query) (any, error) {
-		made := &ops.NewTopic{Name: req.Name, Partitions: partitions, Replicas: replicas, Assignment: req.Assignment, Configs: configs}
-		if err := ops.CreateTopics(q.ctx, q.admin.AsClient(), []*ops.NewTopic{made}, req.ValidateOnly)[0]; err != nil {
-			return nil, err
-		}
-		links := c.newLinker()
-		path, f := topicFields(req.Name, false, int(made.Partitions), int(made.Replicas))
-		if req.ValidateOnly {
-			return links.resource(topicsV3.kind, path, f), nil
-		}
-		return createdResponse{links.url(path), links.resource(topicsV3.kind, path, f)}, nil
-	})
+	made := &ops.NewTopic{Name: req.Name, Partitions: partitions, Replicas: replicas, Assignment: req.Assignment, Configs: configs}
+	if err := ops.CreateTopics(q.ctx, q.admin.AsClient(), []*ops.NewTopic{made}, req.ValidateOnly)[0]; err != nil {
+		return nil, err
+	}
+	links := q.newLinker()
+	path, f := topicFields(req.Name, false, int(made.Partitions), int(made.Replicas))
+	if req.ValidateOnly {
+		return links.resource(topicsV3.kind, path, f), nil
+	}
+	return createdResponse{links.url(path), links.resource(topicsV3.kind, path, f)}, nil
 }
 
 type partitionCountV3 struct {
 	Count int32 `json:"partitions_count" required:"true"`
 }
 
-func (c *apiRequest) addPartitionsV3(req partitionCountV3) (any, error) {
-	t, err := c.describeTopic()
+func (q query) addPartitionsV3(req partitionCountV3) (any, error) {
+	t, err := q.describeTopic()
 	if err != nil {
 		return nil, err
 	}
-	return c.withQuery(func(q query) (any, error) {
-		errs := ops.AddPartitions(q.ctx, q.admin.AsClient(), []ops.Growth{{Topic: t.Topic, Count: req.Count}}, false)
-		path, f := topicFields(t.Topic, t.IsInternal, int(req.Count), t.Partitions.NumReplicas())
-		return c.newLinker().resource(topicsV3.kind, path, f), errs[0]
-	})
+	errs := ops.AddPartitions(q.ctx, q.admin.AsClient(), []ops.Growth{{Topic: t.Topic, Count: req.Count}}, false)
+	path, f := topicFields(t.Topic, t.IsInternal, int(req.Count), t.Partitions.NumReplicas())
+	return q.newLinker().resource(topicsV3.kind, path, f), errs[0]
 }
 
-func (c *apiRequest) deleteTopicV3() (any, error) {
-	return c.withQuery(func(q query) (any, error) {
-		return noContent{}, ops.DeleteTopics(q.ctx, q.admin.AsClient(), []ops.TopicRef{{Name: c.PathValue("topic")}})[0]
-	})
+func (q query) deleteTopicV3(noBody) (any, error) {
+	return noContent{}, ops.DeleteTopics(q.ctx, q.admin.AsClient(), []ops.TopicRef{{Name: q.PathValue("topic")}})[0]
 }
