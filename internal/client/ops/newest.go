@@ -71,7 +71,7 @@ func (c *Cluster) listAndProbeBrokers(ctx context.Context, quorum *Quorum) ([]Br
 			return brokersOf(list.Brokers, versions), newest, nil
 		}
 		asked = next
-		if newest, err = c.At(brokerAddress(&list.Brokers[i])); err != nil {
+		if newest, err = c.At(NewBroker(list.Brokers[i]).Address); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -86,7 +86,7 @@ func (c *Cluster) fetchMetadataVersions(ctx context.Context, brokers []kmsg.Desc
 		return b.IsFenced || known
 	})
 	responses, errs := AskEach(unasked, func(b kmsg.DescribeClusterResponseBroker) (*kmsg.ApiVersionsResponse, error) {
-		broker, err := c.At(brokerAddress(&b))
+		broker, err := c.At(NewBroker(b).Address)
 		if err != nil {
 			return nil, err
 		}
@@ -113,15 +113,16 @@ func brokerWithNewestMetadata(versions map[int32]int64) int32 {
 	return newest
 }
 
-func brokerAddress(b *kmsg.DescribeClusterResponseBroker) string {
-	return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+// NewBroker converts an entry of [DescribeCluster]. The broker counts as live unless it is fenced.
+func NewBroker(b kmsg.DescribeClusterResponseBroker) Broker {
+	return Broker{ID: b.NodeID, Address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), Rack: orEmpty(b.Rack), Live: !b.IsFenced}
 }
 
 func brokersOf(list []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) []Broker {
-	brokers := make([]Broker, len(list))
-	for i, b := range list {
-		version, asked := versions[b.NodeID]
-		brokers[i] = Broker{ID: b.NodeID, Address: brokerAddress(&b), Rack: orEmpty(b.Rack), Live: !b.IsFenced && asked && version >= 0}
+	brokers := mapSlice(list, NewBroker)
+	for i, b := range brokers {
+		version, asked := versions[b.ID]
+		brokers[i].Live = b.Live && asked && version >= 0
 	}
 	return brokers
 }

@@ -31,18 +31,14 @@ type brokersPage struct {
 }
 
 type brokerRow struct {
-	brokerInfo
+	ops.Broker
 	statsapi.Load        // counts only the topics that the user may see
 	Bytes         int64  // total size of the broker's replicas; -1 if unknown
 	Version       string // the broker's program version; empty if unknown
 	Listeners     []statsapi.Listener
 }
 
-func (v *pageRequest) brokersPage() error {
-	info, err := v.describe()
-	if err != nil {
-		return err
-	}
+func (v *pageRequest) brokersPage(info *clusterInfo) error {
 	own, err := v.queryLocalStats(statsapi.Question{Census: true})
 	if err != nil {
 		return err
@@ -51,7 +47,7 @@ func (v *pageRequest) brokersPage() error {
 	p := &brokersPage{Cluster: info}
 	responses := v.queryStats(info, statsapi.Question{Broker: true, Size: true})
 	for _, b := range info.Brokers {
-		row := brokerRow{brokerInfo: b, Bytes: -1}
+		row := brokerRow{Broker: b, Bytes: -1}
 		if load := own.Census.Brokers[b.ID]; load != nil {
 			row.Load = *load
 		}
@@ -60,12 +56,10 @@ func (v *pageRequest) brokersPage() error {
 		}
 		p.Rows = append(p.Rows, row)
 	}
-	if p.Disks, err = v.disks(info); err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	p.Disks, err = v.disks(info)
+	v.noteHidden(&p.Hidden, err)
 	p.Certificates = responses.certificates(time.Now())
-	p.More = max(0, len(p.Certificates)-certificatesOnPage)
-	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
+	p.Certificates, p.More = firstOf(p.Certificates, certificatesOnPage)
 	if v.checkQuietly(acl.Describe, acl.Cluster()) == nil {
 		p.Quorum, _ = ops.ReadQuorum(v.ctx, v.newOpsClient()) // the overview says what is wrong with it
 	}

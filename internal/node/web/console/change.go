@@ -27,10 +27,7 @@ type changeForm struct {
 	Action         string // the URL of the form itself
 	Text           string // what will happen
 	Fields         []formField
-	Command        suggest.Line
 	Button         string
-	Destroys       bool // the change cannot be undone
-	Failure        *displayedError
 
 	ShowsSettings bool // show the list of settings below the form
 	Settings      []settingRow
@@ -39,11 +36,13 @@ type changeForm struct {
 	Loss          *lossPreview // the records that the change drops
 
 	plannedChange
-	done string // the page to redirect to on success; empty means Back
 }
 
 // plannedChange is the part of a form that shows and executes a plan of package ops.
 type plannedChange struct {
+	Command  suggest.Line
+	Destroys bool // the change cannot be undone
+	Failure  *displayedError
 	Warnings []ops.Warning
 	// Confirmation is the value of the field "confirm". The field is a checkbox if the plan needs a confirmation. Otherwise it is
 	// hidden, and only lets the execution notice that the plan is no longer the one on the page.
@@ -57,6 +56,7 @@ type plannedChange struct {
 	isPreviewed bool        // the plan depends on no field, so the empty form shows it
 	input       string      // what the plan is made of beside the fields; it comes back after the first space of "confirm"
 	success     string      // the message after the change
+	done        string      // the page to redirect to on success
 	nothingDone string      // how the message of a missing confirmation begins; empty for "nothing was changed"
 }
 
@@ -69,21 +69,27 @@ type formField struct {
 	Rows                     int // the height of a field with lines; 0 for the usual one
 }
 
-// serveChange serves a change form. A GET shows the form. A POST either returns the equivalent command line or makes the
-// change.
+// serveChange serves a change form. After a success it redirects to Back, unless done is set.
 func (v *pageRequest) serveChange(c *changeForm) error {
+	c.done = cmp.Or(c.done, c.Back)
+	return v.serveForm(&c.plannedChange, "change", c.Title, c.Section, c)
+}
+
+// serveForm serves a page whose body has a planned change. A GET shows the form. A POST either returns the equivalent command line
+// or makes the change.
+func (v *pageRequest) serveForm(c *plannedChange, name, title, section string, body any) error {
 	if v.serveCommandIfRequested(c.Command) {
 		return nil
 	}
 	var err error
 	if v.isPost() || c.isPreviewed {
-		err = v.runPlan(&c.plannedChange)
+		err = v.runPlan(c)
 	}
 	if err == nil && v.isPost() {
-		return v.succeed(c.successMessage(), cmp.Or(c.done, c.Back))
+		return v.succeed(c.successMessage(), c.done)
 	}
 	c.Failure, c.Destroys = v.toDisplayedError(err), c.Destroys || c.NeedsConfirmation
-	return v.showPage("change", c.Title, c.Section, c)
+	return v.showPage(name, title, section, body)
 }
 
 func (v *pageRequest) isPost() bool { return v.r.Method == http.MethodPost }

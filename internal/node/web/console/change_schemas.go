@@ -22,16 +22,12 @@ func (v *pageRequest) registerSchema() error {
 	if len(v.who.Context.Config().Broker().HTTPListeners) == 0 { // the topic _schemas may then belong to another registry
 		return inputError("this broker serves no schema registry: set barnabas.http.listeners")
 	}
-	registry, err := v.options.Registry(v.who)
-	if err != nil {
-		return err
-	}
 	subject, kind, text := v.r.FormValue("subject"), cmp.Or(v.r.PostFormValue("type"), "avro"), normalizeLineEnds(v.r.PostFormValue("schema"))
 	c := &changeForm{Title: "Register a schema", Button: "Register", Section: "schemas", Back: "/schemas", BackText: "Schemas", Action: "/schemas/register",
 		Text: "The schema becomes the next version of the subject, if it is compatible with the earlier ones."}
 	references := normalizeLineEnds(v.r.PostFormValue("references"))
-	if v.r.Method != http.MethodPost && subject != "" {
-		newest, err := registry.SchemaByVersion(v.ctx, subject, -1)
+	if !v.isPost() && subject != "" {
+		newest, err := v.registry.SchemaByVersion(v.ctx, subject, -1)
 		if err != nil && ops.RegistryStatus(err) != http.StatusNotFound {
 			return err
 		}
@@ -52,8 +48,8 @@ func (v *pageRequest) registerSchema() error {
 	if v.serveCommandIfRequested(c.Command) {
 		return nil
 	}
-	if v.r.Method == http.MethodPost {
-		made, err := v.submitSchema(registry, subject, kind, text, references)
+	if v.isPost() {
+		made, err := v.submitSchema(subject, kind, text, references)
 		if err == nil {
 			query := []string{"subject", subject}
 			if made.Version > 0 {
@@ -69,7 +65,7 @@ func (v *pageRequest) registerSchema() error {
 	return v.showPage("change", c.Title, c.Section, c)
 }
 
-func (v *pageRequest) submitSchema(registry *sr.Client, subject, kind, text, references string) (none sr.SubjectSchema, _ error) {
+func (v *pageRequest) submitSchema(subject, kind, text, references string) (none sr.SubjectSchema, _ error) {
 	schemaType, isKnown := schemaTypes[kind]
 	if !isKnown {
 		return none, inputError(fmt.Sprintf("%q is not a type of schema", kind))
@@ -83,7 +79,7 @@ func (v *pageRequest) submitSchema(registry *sr.Client, subject, kind, text, ref
 		version, _ := strconv.Atoi(parts[3])
 		schema.References = append(schema.References, sr.SchemaReference{Name: parts[1], Subject: parts[2], Version: version})
 	}
-	plan, err := ops.PlanSchemaRegistration(v.ctx, registry, subject, schema)
+	plan, err := ops.PlanSchemaRegistration(v.ctx, v.registry, subject, schema)
 	if err != nil {
 		return none, err
 	}

@@ -12,21 +12,14 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
-// topicChangeForm returns a form for the topic named in the URL. The user must be allowed to describe the topic.
-func (v *pageRequest) topicChangeForm(title, path string) (*changeForm, *topicMetadata, error) {
-	t, err := v.cluster.topic(v.r.PathValue("topic"))
-	if err != nil {
-		return nil, nil, err
-	}
+// topicChangeForm returns a form for a topic.
+func topicChangeForm(t *topicMetadata, title, path string) *changeForm {
 	back := "/topics/" + t.name
-	return &changeForm{Title: title, Button: title, Section: "topics", Back: back, BackText: t.name, Action: back + path}, t, nil
+	return &changeForm{Title: title, Button: title, Section: "topics", Back: back, BackText: t.name, Action: back + path}
 }
 
-func (v *pageRequest) addPartitions() error {
-	c, t, err := v.topicChangeForm("Add partitions", "/partitions")
-	if err != nil {
-		return err
-	}
+func (v *pageRequest) addPartitions(t *topicMetadata) error {
+	c := topicChangeForm(t, "Add partitions", "/partitions")
 	c.Back += "?tab=partitions"
 	count := v.trimmedFormValue("partitions")
 	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition "+
@@ -44,11 +37,8 @@ func (v *pageRequest) addPartitions() error {
 	return v.serveChange(c)
 }
 
-func (v *pageRequest) deleteTopic() error {
-	c, t, err := v.topicChangeForm("Delete the topic", "/delete")
-	if err != nil {
-		return err
-	}
+func (v *pageRequest) deleteTopic(t *topicMetadata) error {
+	c := topicChangeForm(t, "Delete the topic", "/delete")
 	c.Text, c.success = "All records of "+t.name+" are deleted.", "Deleted topic "+t.name+"."
 	c.Destroys, c.done, c.isPreviewed, c.needs = true, "/topics", true, deniedError{acl.Delete, acl.Topic(t.name)}
 	c.Fields = []formField{{Name: "topic", Label: "Name of the topic", Value: v.r.PostFormValue("topic"),

@@ -21,15 +21,12 @@ type clientsPage struct {
 	Unreported []int32
 }
 
-func (v *pageRequest) clientsPage() error {
+func (v *pageRequest) clientsPage(info *clusterInfo) error {
 	if !v.who.May(acl.Describe, acl.Cluster()) {
 		return &deniedError{acl.Describe, acl.Cluster()}
 	}
-	info, err := v.describe()
-	if err != nil {
-		return err
-	}
 	p := &clientsPage{Find: v.trimmedFormValue("q")}
+	var err error
 	if p.Order, err = v.readOrder("load", "error", "cross-rack"); err != nil {
 		return err
 	}

@@ -145,24 +145,13 @@ func responseError(code int16, message *string, op acl.Operation, resource acl.R
 	}
 }
 
-func isDenied(err error) bool {
-	var e *deniedError
-	return errors.As(err, &e)
-}
-
-// brokerInfo is a broker of the cluster.
-type brokerInfo struct {
-	ID      int32
-	Address string
-	Rack    string
-	Offline bool // the controller has fenced it, or askIncidents got no response from it
-}
+func isDenied(err error) bool { return errors.As(err, new(*deniedError)) }
 
 // clusterInfo is the information about the cluster that every user may see.
 type clusterInfo struct {
 	ID         string
 	Controller int32
-	Brokers    []brokerInfo // sorted by id
+	Brokers    []ops.Broker // sorted by id; see noteFailure for those that do not respond
 }
 
 func (c *cluster) describe() (*clusterInfo, error) {
@@ -172,9 +161,9 @@ func (c *cluster) describe() (*clusterInfo, error) {
 	}
 	info := &clusterInfo{ID: resp.ClusterID, Controller: resp.ControllerID}
 	for _, b := range resp.Brokers {
-		info.Brokers = append(info.Brokers, brokerInfo{ID: b.NodeID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Rack: text(b.Rack), Offline: b.IsFenced})
+		info.Brokers = append(info.Brokers, ops.NewBroker(b))
 	}
-	slices.SortFunc(info.Brokers, func(a, b brokerInfo) int { return int(a.ID) - int(b.ID) })
+	slices.SortFunc(info.Brokers, func(a, b ops.Broker) int { return int(a.ID) - int(b.ID) })
 	return info, nil
 }
 
@@ -219,6 +208,9 @@ func (c *cluster) topic(name string) (*topicMetadata, error) {
 	}
 	return nil, protocol.ErrUnknownTopicOrPartition
 }
+
+// pathTopic returns the topic that the path names. The user must be allowed to describe it.
+func (v *pageRequest) pathTopic() (*topicMetadata, error) { return v.topic(v.r.PathValue("topic")) }
 
 // offsetError converts the error of a listed offset. A missing leader is no error, because pages show it as the partition's state.
 func offsetError(err error, topic string) error {

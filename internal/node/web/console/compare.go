@@ -43,20 +43,16 @@ func (v *pageRequest) comparePage() error {
 	if p.Subject == "" || min(p.From, p.To) < 1 {
 		return inputError("the URL does not specify a subject and two versions")
 	}
-	registry, err := v.options.Registry(v.who)
-	if err != nil {
-		return err
-	}
 	var texts [2][]string
 	for i, version := range []int{p.From, p.To} {
-		s, err := registry.SchemaByVersion(v.ctx, p.Subject, version)
+		s, err := v.registry.SchemaByVersion(v.ctx, p.Subject, version)
 		if err != nil {
 			return err
 		}
 		lines, isCut := linesOfSchema(&s.Schema)
 		texts[i], p.IsCut = lines, p.IsCut || isCut
 	}
-	all, err := registry.SubjectVersions(v.ctx, p.Subject)
+	all, err := v.registry.SubjectVersions(v.ctx, p.Subject)
 	if err != nil {
 		return err
 	}

@@ -15,11 +15,8 @@ import (
 )
 
 // deleteRecords deletes the records that its plan has shown. Newer ones stay, and so do those of a new topic with the same name.
-func (v *pageRequest) deleteRecords() error {
-	c, t, err := v.topicChangeForm("Delete records", "/delete-records")
-	if err != nil {
-		return err
-	}
+func (v *pageRequest) deleteRecords(t *topicMetadata) error {
+	c := topicChangeForm(t, "Delete records", "/delete-records")
 	if t.internal {
 		return inputError("the records of an internal topic cannot be deleted")
 	}

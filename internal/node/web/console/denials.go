@@ -97,27 +97,24 @@ func (r *denialRow) Remedies() (all []*denialRemedy) {
 // What returns the resource in words.
 func (r *denialRow) What() string { return resourceText(r.Resource) }
 
-func (v *pageRequest) denialsPage() error {
+func (v *pageRequest) denialsPage(info *clusterInfo) error {
 	if !v.who.May(acl.Describe, acl.Cluster()) { // the recorders would return an empty list instead of an error
 		return &deniedError{acl.Describe, acl.Cluster()}
 	}
-	info, err := v.describe()
-	if err != nil {
-		return err
-	}
 	p := &denialsPage{Find: v.trimmedFormValue("find"), MayLackRows: !v.who.IsSuper()}
-	find, responses := strings.ToLower(p.Find), v.queryStats(info, statsapi.Question{Denials: true})
+	responses := v.queryStats(info, statsapi.Question{Denials: true})
 	for _, b := range info.Brokers {
 		if responses[b.ID] == nil {
 			p.Silent = append(p.Silent, b.ID)
 			continue
 		}
 		for _, f := range responses[b.ID].Denials {
-			if strings.Contains(strings.ToLower(f.Principal.String()+" "+f.Resource.Name+" "+f.Operation.Name()), find) {
-				p.Rows = append(p.Rows, denialRow{f, b.ID})
-			}
+			p.Rows = append(p.Rows, denialRow{f, b.ID})
 		}
 	}
+	p.Rows = keepMatches(p.Rows, p.Find, func(r denialRow) string {
+		return r.Principal.String() + " " + r.Resource.Name + " " + r.Operation.Name()
+	})
 	slices.SortFunc(p.Rows, func(a, b denialRow) int { return b.Last.Compare(a.Last) })
 	p.Total, p.Rows = len(p.Rows), p.Rows[:min(len(p.Rows), denialsOnPage)]
 	return v.showPage("denials", "Denials", "security", p)
@@ -241,8 +238,7 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 		p.ACLs = append(p.ACLs, evaluatedACLRow{aclRow: aclRow{*c.Binding}, Decides: c.Binding == x.Decision.Binding, Why: c.Why})
 	}
 	slices.SortStableFunc(p.ACLs, func(a, b evaluatedACLRow) int { return cmp.Compare(min(len(a.Why), 1), min(len(b.Why), 1)) })
-	p.More = max(0, len(p.ACLs)-aclsOnPage)
-	p.ACLs = p.ACLs[:len(p.ACLs)-p.More]
+	p.ACLs, p.More = firstOf(p.ACLs, aclsOnPage)
 	p.Command = explainCommand(a)
 	return nil
 }

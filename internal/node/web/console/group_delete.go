@@ -3,7 +3,6 @@ package console
 import (
 	"errors"
 	"fmt"
-	"net/http"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
@@ -18,12 +17,12 @@ func (v *pageRequest) serveGroupDeletion() error {
 	}
 	query := "?" + queryOf("id", id)
 	c := &changeForm{Title: "Delete the group", Button: "Delete the group", Section: "groups", Back: "/group" + query, BackText: id,
-		Action: "/group/delete" + query, Destroys: true, Command: suggest.Command("barnabas group delete %s", id),
+		Action: "/group/delete" + query, plannedChange: plannedChange{Destroys: true, Command: suggest.Command("barnabas group delete %s", id)},
 		Text: fmt.Sprintf("The committed offsets of %s are deleted. Its consumers then begin where their auto.offset.reset says. This cannot be undone.", id)}
 	if v.serveCommandIfRequested(c.Command) {
 		return nil
 	}
-	if v.r.Method == http.MethodPost {
+	if v.isPost() {
 		bounded, end := v.withShortTimeout() // the plan asks all brokers
 		defer end()
 		_, err := ops.PlanGroupDeletion(bounded.ctx, bounded.newOpsClient(), id).Execute(v.ctx, v.newOpsClient(), ops.Confirmed)

@@ -76,11 +76,7 @@ func (c *cluster) mayDescribeGroup(id string) bool {
 	return c.who.MayQuietly(acl.Describe, acl.Group(id))
 }
 
-func (v *pageRequest) groupsPage() error {
-	info, err := v.describe()
-	if err != nil {
-		return err
-	}
+func (v *pageRequest) groupsPage(info *clusterInfo) error {
 	all, missing := v.listGroups(info)
 	p := &groupsPage{Find: v.trimmedFormValue("find"), Missing: missing}
 	if len(info.liveIDs()) < len(info.Brokers) {
@@ -88,11 +84,11 @@ func (v *pageRequest) groupsPage() error {
 			p.Failure = &displayedError{Text: toSentence(incident.Reason(err))}
 		}
 	}
+	var err error
 	if p.Order, err = v.readOrder("name", "state", "type", "lag", "time"); err != nil {
 		return err
 	}
-	find := strings.ToLower(p.Find)
-	all = slices.DeleteFunc(all, func(g groupRow) bool { return !strings.Contains(strings.ToLower(g.ID), find) })
+	all = keepMatches(all, p.Find, func(g groupRow) string { return g.ID })
 	p.Total = len(all)
 
 	// The present lag of all groups would need the offsets of all partitions. So the last sample chooses the groups of the
@@ -149,8 +145,8 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 	}
 	lags, _ := ops.ReadLags(v.ctx, v.newOpsClient(), scope, groups...) // the page shows which figures are not known
 	for i, g := range lags {
-		topics := g.Topics()
-		asked[i].Lag, asked[i].Topics, asked[i].MoreTopics = g.Totals(), topics[:min(len(topics), topicsOfGroup)], max(0, len(topics)-topicsOfGroup)
+		asked[i].Lag = g.Totals()
+		asked[i].Topics, asked[i].MoreTopics = firstOf(g.Topics(), topicsOfGroup)
 	}
 }
 
@@ -253,7 +249,7 @@ func (v *pageRequest) showGroup(p *groupPage) error {
 	for i := range p.Positions {
 		p.Positions[i].Chart = charts[p.Positions[i].TopicPartition]
 	}
-	p.History = ops.ReadGroupHistory(v.cluster.ctx, brokerRequestor{v.cluster, p.Coordinator}, p.ID)
+	p.History = ops.ReadGroupHistory(v.cluster.ctx, ops.AtBroker(v.newOpsClient(), p.Coordinator), p.ID)
 	slices.Reverse(p.History.Changes)
 	return v.showPage("group", "Group "+escapeUnprintable(p.ID), "groups", p)
 }

@@ -97,43 +97,43 @@ func Patterns() []string { return slices.Sorted(maps.Keys(pageRoutes())) }
 
 func pageRoutes() map[string]func(*pageRequest) error {
 	return map[string]func(*pageRequest) error{
-		"GET /{$}":                    (*pageRequest).overviewPage,
-		"GET /topics":                 (*pageRequest).topicsPage,
-		"GET /topics/{topic}":         (*pageRequest).serveTopic,
+		"GET /{$}":                    with((*pageRequest).describe, (*pageRequest).overviewPage),
+		"GET /topics":                 with((*pageRequest).describe, (*pageRequest).topicsPage),
+		"GET /topics/{topic}":         with((*pageRequest).pathTopic, (*pageRequest).serveTopic),
 		"GET /topics/{topic}/records": (*pageRequest).showRecords,
 		"GET /topics/{topic}/records/{partition}/{offset}":       (*pageRequest).serveRecord,
 		"GET /topics/{topic}/records/{partition}/{offset}/value": (*pageRequest).downloadRecordValue,
-		"GET /topics/{topic}/write":                              (*pageRequest).showProduceForm,
-		"POST /topics/{topic}/write":                             (*pageRequest).submitProduceForm,
+		"GET /topics/{topic}/write":                              with((*pageRequest).pathTopic, (*pageRequest).serveProduceForm),
+		"POST /topics/{topic}/write":                             with((*pageRequest).pathTopic, (*pageRequest).serveProduceForm),
 		"POST /topics/{topic}/download":                          (*pageRequest).downloadRecords,
 		"/topics/{topic}/replay":                                 (*pageRequest).serveReplay,
-		"/topics/{topic}/delete-records":                         (*pageRequest).deleteRecords,
-		"GET /new-topic":                                         (*pageRequest).showNewTopicForm,
-		"POST /new-topic":                                        (*pageRequest).submitNewTopicForm,
-		"GET /groups":                                            (*pageRequest).groupsPage,
+		"/topics/{topic}/delete-records":                         with((*pageRequest).pathTopic, (*pageRequest).deleteRecords),
+		"GET /new-topic":                                         (*pageRequest).serveNewTopicForm,
+		"POST /new-topic":                                        (*pageRequest).serveNewTopicForm,
+		"GET /groups":                                            with((*pageRequest).describe, (*pageRequest).groupsPage),
 		"GET /group":                                             (*pageRequest).serveGroup,
 		"POST /group/reset":                                      (*pageRequest).serveOffsetReset,
-		"GET /brokers":                                           (*pageRequest).brokersPage,
+		"GET /brokers":                                           with((*pageRequest).describe, (*pageRequest).brokersPage),
 		"GET /reassignments":                                     (*pageRequest).reassignmentsPage,
 		"GET /schemas":                                           (*pageRequest).subjectsPage,
 		"GET /schema":                                            (*pageRequest).subjectPage,
 		"GET /schema/compare":                                    (*pageRequest).comparePage,
-		"GET /clients":                                           (*pageRequest).clientsPage,
+		"GET /clients":                                           with((*pageRequest).describe, (*pageRequest).clientsPage),
 		"GET /tenants":                                           (*pageRequest).tenantsPage,
 		"GET /keys":                                              (*pageRequest).keysPage,
 		"GET /quotas":                                            (*pageRequest).quotasPage,
 		"GET /mirrors":                                           (*pageRequest).mirrorsPage,
 		"GET /security/principal":                                (*pageRequest).principalPage,
 		"GET /security":                                          (*pageRequest).securityPage,
-		"GET /security/allow":                                    (*pageRequest).showAddACLForm,
-		"POST /security/allow":                                   (*pageRequest).submitAddACLForm,
+		"GET /security/allow":                                    (*pageRequest).serveAddACLForm,
+		"POST /security/allow":                                   (*pageRequest).serveAddACLForm,
 		"GET /security/connect":                                  (*pageRequest).connectPage,
-		"GET /security/denials":                                  (*pageRequest).denialsPage,
+		"GET /security/denials":                                  with((*pageRequest).describe, (*pageRequest).denialsPage),
 		"GET /security/explain":                                  (*pageRequest).serveExplainAccess,
 		// These routes serve forms of type changeForm, and accept both GET and POST.
-		"/topics/{topic}/settings":   (*pageRequest).topicSettings,
-		"/topics/{topic}/partitions": (*pageRequest).addPartitions,
-		"/topics/{topic}/delete":     (*pageRequest).deleteTopic,
+		"/topics/{topic}/settings":   with((*pageRequest).pathTopic, (*pageRequest).topicSettings),
+		"/topics/{topic}/partitions": with((*pageRequest).pathTopic, (*pageRequest).addPartitions),
+		"/topics/{topic}/delete":     with((*pageRequest).pathTopic, (*pageRequest).deleteTopic),
 		"/undelete-topic":            (*pageRequest).undeleteTopic,
 		"/schemas/register":          (*pageRequest).registerSchema,
 		"/quotas/change":             (*pageRequest).changeQuotas,
@@ -143,6 +143,17 @@ func pageRoutes() map[string]func(*pageRequest) error {
 		"/security/new-user":         (*pageRequest).newUser,
 		"/security/password":         (*pageRequest).changePassword,
 		"/security/delete-user":      (*pageRequest).deleteUser,
+	}
+}
+
+// with returns a page that cannot be served without the result of get.
+func with[T any](get func(*pageRequest) (T, error), serve func(*pageRequest, T) error) func(*pageRequest) error {
+	return func(v *pageRequest) error {
+		needed, err := get(v)
+		if err != nil {
+			return err
+		}
+		return serve(v, needed)
 	}
 }
 
@@ -205,16 +216,15 @@ func (h *Handler) serveAsset(w http.ResponseWriter, r *http.Request, name string
 
 // page is the data for the layout template, which surrounds the body of every page.
 type page struct {
-	Title    string
-	Section  string // the entry of the navigation menu to highlight
-	User     string // empty: not logged in
-	Session  bool   // the user can log out
-	MayLogIn bool
-	Token    string
-	Assets   string
-	Version  string
-	Node     int32
-	Body     any
+	Title   string
+	Section string // the entry of the navigation menu to highlight
+	User    string // empty: not logged in
+	Session bool   // the user can log out
+	Token   string
+	Assets  string
+	Version string
+	Node    int32
+	Body    any
 
 	QuorumLost bool // the metadata behind the page may be old
 	May        permitted
@@ -251,9 +261,10 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, nam
 // pageRequest holds the state of one HTTP request from an authenticated user.
 type pageRequest struct {
 	*cluster
-	h *Handler
-	w http.ResponseWriter
-	r *http.Request
+	h        *Handler
+	w        http.ResponseWriter
+	r        *http.Request
+	registry *sr.Client // with the permissions of the user
 }
 
 func (h *Handler) newPageRequest(w http.ResponseWriter, r *http.Request, serve func(*pageRequest) error) {
@@ -261,7 +272,11 @@ func (h *Handler) newPageRequest(w http.ResponseWriter, r *http.Request, serve f
 	defer cancel()
 	v := &pageRequest{cluster: &cluster{ctx: ctx, options: &h.options, who: web.CallerOf(r), conns: map[int32]*brokerConn{}}, h: h, w: w, r: r}
 	defer v.close()
-	if err := serve(v); err != nil {
+	var err error
+	if v.registry, err = h.options.Registry(v.who); err == nil {
+		err = serve(v)
+	}
+	if err != nil {
 		status, f := v.explainError(err)
 		h.render(w, r, status, "error", titleOf(status), "", f)
 	}
@@ -283,15 +298,6 @@ func titleOf(status int) string {
 
 func (v *pageRequest) showPage(name, title, section string, body any) error {
 	v.h.render(v.w, v.r, http.StatusOK, name, title, section, body)
-	return nil
-}
-
-// seeOther sends the browser to another page. A form that has changed something calls [pageRequest.succeed] instead.
-func (v *pageRequest) seeOther(path string, query ...string) error {
-	if len(query) > 0 {
-		path += "?" + queryOf(query...)
-	}
-	http.Redirect(v.w, v.r, path, http.StatusSeeOther)
 	return nil
 }
 
@@ -329,8 +335,7 @@ func (v *pageRequest) explainError(err error) (int, displayedError) {
 	f := displayedError{Text: toSentence(withoutCodes(incident.Reason(err), err))}
 	switch {
 	case errors.As(err, &denied):
-		f = v.describeMissingPermission(denied)
-		return http.StatusForbidden, f
+		return http.StatusForbidden, v.describeMissingPermission(denied)
 	case errors.As(err, &input), ops.OutcomeOf(err) == ops.NotDone && !errors.As(err, new(*kerr.Error)):
 		return http.StatusBadRequest, f
 	case errors.Is(err, context.DeadlineExceeded):
@@ -356,6 +361,13 @@ func (v *pageRequest) toDisplayedError(err error) *displayedError {
 	}
 	_, f := v.explainError(err)
 	return &f
+}
+
+// noteHidden adds the error of an optional part, if there is one, to the list of a page.
+func (v *pageRequest) noteHidden(hidden *[]displayedError, err error) {
+	if err != nil {
+		*hidden = append(*hidden, *v.toDisplayedError(err))
+	}
 }
 
 // trimmedFormValue returns a form field or query parameter, with surrounding spaces removed.

@@ -20,23 +20,14 @@ type brokerStats map[int32]*statsapi.Response
 // queryStats queries the recorders of all unfenced brokers. Brokers that do not respond, such as Apache Kafka's, are left out
 // of the result, because a page is still useful without them.
 func (c *cluster) queryStats(info *clusterInfo, q statsapi.Question) brokerStats {
-	brokers := info.liveIDs()
-	responses, errs := ops.AskEach(brokers, func(id int32) (*statsapi.Response, error) {
-		return adminapi.Statistics.Call(c.ctx, brokerRequestor{c, id}, q)
-	})
-	all := brokerStats{}
-	for i, a := range responses {
-		hasResponded := errs[i] == nil && a != nil
-		if hasResponded && a.Interval > 0 {
-			all[brokers[i]] = a
-		}
-	}
+	all, _ := ops.CollectReports(c.ctx, c.newOpsClient(), info.liveIDs(), adminapi.Statistics.Call, q)
+	maps.DeleteFunc(all, func(_ int32, a *statsapi.Response) bool { return a == nil || a.Interval <= 0 })
 	return all
 }
 
 // queryLocalStats asks the recorder of the broker that serves the page.
 func (c *cluster) queryLocalStats(q statsapi.Question) (*statsapi.Response, error) {
-	return adminapi.Statistics.Call(c.ctx, brokerRequestor{c, anyBroker}, q)
+	return adminapi.Statistics.Call(c.ctx, c.newOpsClient(), q)
 }
 
 func (all brokerStats) incomplete() bool {

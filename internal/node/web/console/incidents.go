@@ -2,29 +2,15 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"net/url"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
-
-// brokerRequestor sends requests to one broker.
-type brokerRequestor struct {
-	cluster *cluster
-	id      int32
-}
-
-// Request implements kmsg.Requestor.
-func (r brokerRequestor) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return sendRequest[kmsg.Response](r.cluster, r.id, req)
-}
 
 // askIncidents returns the open incidents of all brokers, the brokers that have rejected the request, and whether the user may not
 // see incidents. It also notes the brokers that do not respond.

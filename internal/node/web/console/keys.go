@@ -18,7 +18,7 @@ type keysPage struct{ metadata.KeyStatus }
 func (p keysPage) Has(n metadata.NodeKeys) bool { return slices.Contains(n.Keys, p.InUse) }
 
 func (v *pageRequest) keysPage() error {
-	status, err := adminapi.KeyStatus.Call(v.ctx, brokerRequestor{v.cluster, anyBroker}, adminapi.None{})
+	status, err := adminapi.KeyStatus.Call(v.ctx, v.newOpsClient(), adminapi.None{})
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		if err := v.checkQuietly(acl.DescribeConfigs, acl.Cluster()); err != nil {
 			return err

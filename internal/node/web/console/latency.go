@@ -20,18 +20,13 @@ func (v *pageRequest) latencies(info *clusterInfo) *latencies {
 	if v.checkQuietly(acl.Describe, acl.Cluster()) != nil {
 		return nil
 	}
-	reports, errs := ops.AskEach(info.Brokers, func(b brokerInfo) (adminapi.LatencyReport, error) {
-		if b.Offline {
-			return adminapi.LatencyReport{}, ops.ErrBrokerDown
-		}
-		return adminapi.Latency.Call(v.ctx, brokerRequestor{v.cluster, b.ID}, adminapi.None{})
-	})
+	reports, _ := ops.CollectReports(v.ctx, v.newOpsClient(), info.liveIDs(), adminapi.Latency.Call, adminapi.None{})
 	found := new(latencies)
-	for i, b := range info.Brokers {
-		if errs[i] != nil {
-			found.Missing = append(found.Missing, b.ID)
+	for _, b := range info.Brokers {
+		if report, hasReported := reports[b.ID]; hasReported {
+			found.Reports = append(found.Reports, ops.BrokerLatency{Broker: b.ID, LatencyReport: &report})
 		} else {
-			found.Reports = append(found.Reports, ops.BrokerLatency{Broker: b.ID, LatencyReport: &reports[i]})
+			found.Missing = append(found.Missing, b.ID)
 		}
 	}
 	return found

@@ -65,7 +65,9 @@ func (v *pageRequest) mirrorsPage() error {
 	defer cancel()
 	bounded := &cluster{ctx: ctx, options: v.cluster.options, who: v.cluster.who, conns: map[int32]*brokerConn{}}
 	defer bounded.close()
-	reports, errs := ops.AskEach(brokers, func(id int32) ([]mirrorapi.Report, error) { return mirrorctl.Ask(ctx, brokerRequestor{bounded, id}) })
+	reports, errs := ops.AskEach(brokers, func(id int32) ([]mirrorapi.Report, error) {
+		return mirrorctl.Ask(ctx, ops.AtBroker(bounded.newOpsClient(), id))
+	})
 	if code, ok := errors.AsType[*kerr.Error](errors.Join(errs...)); ok {
 		return responseError(code.Code, nil, acl.DescribeConfigs, acl.Cluster())
 	}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,7 +16,6 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
 // opsClient implements ops.Client on the connections of one page request. It therefore has the bounds of the page: its
@@ -61,16 +59,15 @@ func (c *opsClient) RequestSharded(ctx context.Context, req kmsg.Request) []kgo.
 	if err != nil {
 		return []kgo.ResponseShard{{Req: req, Err: err}}
 	}
-	var wg sync.WaitGroup
-	for i := range shards {
-		if s := &shards[i]; s.Err == nil {
-			wg.Go(func() {
-				defer fault.Recover(&s.Err)
-				s.Resp, s.Err = c.RequestBroker(ctx, s.Meta.NodeID, s.Req)
-			})
+	responses, errs := ops.AskEach(shards, func(s kgo.ResponseShard) (kmsg.Response, error) {
+		if s.Err != nil {
+			return nil, s.Err
 		}
+		return c.RequestBroker(ctx, s.Meta.NodeID, s.Req)
+	})
+	for i := range shards {
+		shards[i].Resp, shards[i].Err = responses[i], errs[i]
 	}
-	wg.Wait()
 	return shards
 }
 

@@ -83,3 +83,14 @@ func pageOf[R any](rows []R, skip, size int) (page []R, next int) {
 	}
 	return rows[skip:], 0
 }
+
+// firstOf returns the rows that fit on a page, and how many more there are.
+func firstOf[R any](rows []R, size int) (shown []R, more int) {
+	return rows[:min(len(rows), size)], max(0, len(rows)-size)
+}
+
+// keepMatches removes the rows whose text does not contain what the user searches for, in any case.
+func keepMatches[R any](rows []R, find string, textOf func(R) string) []R {
+	find = strings.ToLower(find)
+	return slices.DeleteFunc(rows, func(row R) bool { return !strings.Contains(strings.ToLower(textOf(row)), find) })
+}

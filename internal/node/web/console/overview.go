@@ -62,11 +62,7 @@ func (d *disk) Used() int {
 	return int((d.Total - d.Free) * 100 / d.Total)
 }
 
-func (v *pageRequest) overviewPage() error {
-	info, err := v.describe()
-	if err != nil {
-		return err
-	}
+func (v *pageRequest) overviewPage(info *clusterInfo) error {
 	o := &overviewPage{Cluster: info}
 	if err := v.findProblems(o); err != nil {
 		return err
@@ -74,7 +70,7 @@ func (v *pageRequest) overviewPage() error {
 	disks, err := v.disks(info)
 	o.Disks = disks
 	if isDenied(err) {
-		o.Hidden = append(o.Hidden, *v.toDisplayedError(err))
+		v.noteHidden(&o.Hidden, err)
 	} else if err != nil {
 		o.Troubles = append(o.Troubles, clusterProblem{Text: "The disks of some brokers are not known", Details: []incident.Detail{{Text: incident.Reason(err)}},
 			Help: "`barnabas cluster status` shows which brokers run.", Link: "/brokers"})
@@ -85,7 +81,7 @@ func (v *pageRequest) overviewPage() error {
 		o.Groups.Add(-1)
 	}
 	responses := v.queryStats(info, statsapi.Question{Totals: true, Broker: true, Lags: groupsOnOverview})
-	o.Behind, _ = pageOf(responses.groupLags(), 0, groupsOnOverview)
+	o.Behind, _ = firstOf(responses.groupLags(), groupsOnOverview)
 	o.Charts, o.Incomplete = responses.appendLatencyChart(responses.charts()), responses.incomplete()
 	return v.showPage("overview", "Overview", "overview", o)
 }
@@ -100,7 +96,7 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 	o.Topics, o.Internal, o.Partitions = a.Census.Topics, a.Census.Internal, a.Census.Partitions
 	reported, unreported, denied := v.askIncidents(o.Cluster)
 	if denied {
-		o.Hidden = append(o.Hidden, *v.toDisplayedError(&deniedError{acl.DescribeConfigs, acl.Cluster()}))
+		v.noteHidden(&o.Hidden, &deniedError{acl.DescribeConfigs, acl.Cluster()})
 	}
 	tallyOf := func(c statsapi.ProblemCount) ops.PartitionTally {
 		return ops.TallyOf(c.Count, c.First.Topic, c.First.Partition)
@@ -108,12 +104,11 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 	seen := ops.Symptoms{NoQuorum: v.options.IsQuorumLost(), Leaderless: tallyOf(a.Census.Leaderless), Behind: tallyOf(a.Census.Behind),
 		Unreported: unreported}
 	for _, b := range o.Cluster.Brokers {
-		if b.Offline {
+		if !b.Live {
 			seen.Down = append(seen.Down, b.ID)
-		} else {
-			o.Live++
 		}
 	}
+	o.Live = len(o.Cluster.liveIDs())
 	applications, ofCluster := incident.ByApplication(ops.Problems(reported, seen))
 	o.Applications = v.listApplications(applications, incident.Subject{})
 	for _, p := range problemsOf(ofCluster) {

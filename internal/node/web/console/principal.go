@@ -42,23 +42,18 @@ func (v *pageRequest) principalPage() error {
 		}
 		all = append(all, rows...)
 	}
-	p.More = max(0, len(all)-aclsOnPage)
-	p.ACLs = groupACLs(all[:len(all)-p.More])
-	p.Warnings = v.checkDeniedNames(all[:len(all)-p.More])
+	all, p.More = firstOf(all, aclsOnPage)
+	p.ACLs, p.Warnings = groupACLs(all), v.checkDeniedNames(all)
 	if p.User != "" {
 		var err error
 		if !who.IsAccount() {
 			p.Mechanisms, err = v.mechanismsOf(p.User)
 		}
-		if err != nil {
-			p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-		}
+		v.noteHidden(&p.Hidden, err)
 		if err = v.checkQuietly(acl.DescribeConfigs, acl.Cluster()); err == nil {
 			p.Quotas, err = v.quotas(ops.QuotaEntity{"user": &p.User})
 		}
-		if err != nil {
-			p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-		}
+		v.noteHidden(&p.Hidden, err)
 		p.Quotas = p.Quotas[:min(len(p.Quotas), quotasOnPage)]
 	}
 	return v.showPage("principal", p.Principal, "security", p)

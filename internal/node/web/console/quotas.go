@@ -38,10 +38,8 @@ func (v *pageRequest) quotasPage() error {
 		return err
 	}
 	p := &quotasPage{Find: v.trimmedFormValue("find")}
-	find := strings.ToLower(p.Find)
-	all = slices.DeleteFunc(all, func(q quotaRow) bool { return !strings.Contains(strings.ToLower(strings.Join(q.Names[:], " ")), find) })
-	p.More = max(0, len(all)-quotasOnPage)
-	p.Rows = all[:len(all)-p.More]
+	all = keepMatches(all, p.Find, func(q quotaRow) string { return strings.Join(q.Names[:], " ") })
+	p.Rows, p.More = firstOf(all, quotasOnPage)
 	return v.showPage("quotas", "Quotas", "quotas", p)
 }
 

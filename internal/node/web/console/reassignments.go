@@ -75,9 +75,7 @@ func (v *pageRequest) reassignmentsPage() error {
 		m := moving[name]
 		p.Rows = append(p.Rows, reassignmentRow{TopicPartition: name, From: m.Origin(), To: m.Target(), adding: m.Adding})
 	}
-	if err := v.fillReassignmentSizes(p.Rows); err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	v.noteHidden(&p.Hidden, v.fillReassignmentSizes(p.Rows))
 	return v.showPage("reassignments", "Reassignments", "reassignments", p)
 }
 

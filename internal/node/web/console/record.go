@@ -122,7 +122,7 @@ func (v *pageRequest) readRecord(f func(r *search.Record)) error {
 		return err
 	}
 	defer end()
-	t, err := v.cluster.topic(v.r.PathValue("topic"))
+	t, err := v.pathTopic()
 	if err != nil {
 		return err
 	}

@@ -41,11 +41,7 @@ func (d *decoder) codecOf(part serde.Part) (*serde.Codec, error) {
 		return nil, serde.ErrNoSchema
 	}
 	if d.schemas == nil {
-		client, err := d.visit.options.Registry(d.visit.who)
-		if err != nil {
-			return nil, err
-		}
-		d.schemas, d.asked = serde.NewReadableSchemas(client), map[serde.Name]bool{}
+		d.schemas, d.asked = serde.NewReadableSchemas(d.visit.registry), map[serde.Name]bool{}
 	}
 	if !d.asked[part.Schema] {
 		if len(d.asked) == maxSchemas {

@@ -84,21 +84,16 @@ func groupACLs(all []aclRow) (groups []aclGroup) {
 func (v *pageRequest) securityPage() error {
 	p := &securityPage{Find: v.trimmedFormValue("find")}
 	var err error
-	if p.Users, err = v.users(); err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	p.Users, err = v.users()
+	v.noteHidden(&p.Hidden, err)
 	// Users and ACLs need the same permission, so report a denial only once.
 	all, err := v.acls(acl.Everything)
-	if err != nil && (len(p.Hidden) == 0 || !isDenied(err)) {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	if len(p.Hidden) == 0 || !isDenied(err) {
+		v.noteHidden(&p.Hidden, err)
 	}
-	find := strings.ToLower(p.Find)
-	all = slices.DeleteFunc(all, func(a aclRow) bool {
-		return !strings.Contains(strings.ToLower(a.Principal+" "+a.ResourceName+" "+a.Operation.Name()), find)
-	})
-	p.Users = slices.DeleteFunc(p.Users, func(u userRow) bool { return !strings.Contains(strings.ToLower(u.Name), find) })
-	p.MoreUsers = max(0, len(p.Users)-aclsOnPage)
-	p.Users = p.Users[:len(p.Users)-p.MoreUsers]
+	all = keepMatches(all, p.Find, func(a aclRow) string { return a.Principal + " " + a.ResourceName + " " + a.Operation.Name() })
+	p.Users = keepMatches(p.Users, p.Find, func(u userRow) string { return u.Name })
+	p.Users, p.MoreUsers = firstOf(p.Users, aclsOnPage)
 	p.Total, p.Shown = len(all), min(len(all), aclsOnPage)
 	p.ACLs, p.Warnings = groupACLs(all[:p.Shown]), v.checkDeniedNames(all[:p.Shown])
 	return v.showPage("security", "Security", "security", p)
@@ -113,7 +108,7 @@ func (v *pageRequest) checkDeniedNames(rows []aclRow) (warnings []string) {
 	for i := range rows {
 		q.Add(&rows[i].Binding)
 	}
-	for principal, f := range adminapi.CheckDeniedNames(v.ctx, brokerRequestor{v.cluster, anyBroker}, q) {
+	for principal, f := range adminapi.CheckDeniedNames(v.ctx, v.newOpsClient(), q) {
 		if f.IsCertain() {
 			warnings = append(warnings, toSentence(f.Warning(principal)))
 		}
@@ -165,10 +160,8 @@ type addACLPage struct {
 	Principal, Operation, Type, Name, Host string
 	Group                                  string // for the preset consumer
 	Prefixed                               bool
-	Command                                suggest.Line
 	Operations                             []string
 	Types                                  []string
-	Failure                                *displayedError
 	plannedChange
 }
 
@@ -236,16 +229,9 @@ func (p *addACLPage) check() error {
 	return nil
 }
 
-func (v *pageRequest) showAddACLForm() error {
-	p, _ := v.readAddACLForm()
-	return v.showPage("allow", "Allow", "security", p)
-}
-
-func (v *pageRequest) submitAddACLForm() error {
+func (v *pageRequest) serveAddACLForm() error {
 	p, all := v.readAddACLForm()
-	if v.serveCommandIfRequested(p.Command) {
-		return nil
-	}
+	p.done = "/security?" + queryOf("find", p.Principal)
 	p.needs, p.success = deniedError{acl.Alter, acl.Cluster()}, "Created "+ops.FormatCount(len(all), "ACL")+" for "+p.Principal+"."
 	p.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {
 		if err := p.check(); err != nil {
@@ -253,8 +239,5 @@ func (v *pageRequest) submitAddACLForm() error {
 		}
 		return ops.PlanACLCreation(ctx, client, all)
 	}
-	if p.Failure = v.toDisplayedError(v.runPlan(&p.plannedChange)); p.Failure != nil {
-		return v.showPage("allow", "Allow", "security", p)
-	}
-	return v.succeed(p.successMessage(), "/security", "find", p.Principal)
+	return v.serveForm(&p.plannedChange, "allow", "Allow", "security", p)
 }

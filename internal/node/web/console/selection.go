@@ -53,7 +53,7 @@ func (v *pageRequest) readSelection() (s selection, err error) {
 		}
 		s.add(partition, offset)
 	}
-	s.topic, err = v.cluster.topic(v.r.PathValue("topic"))
+	s.topic, err = v.pathTopic()
 	return s, err
 }
 

@@ -104,11 +104,8 @@ func settingLines(text string) []string {
 	return all
 }
 
-func (v *pageRequest) topicSettings() error {
-	c, t, err := v.topicChangeForm("Change settings", "/settings")
-	if err != nil {
-		return err
-	}
+func (v *pageRequest) topicSettings(t *topicMetadata) error {
+	c := topicChangeForm(t, "Change settings", "/settings")
 	c.Back += "?tab=settings"
 	return v.serveSettings(c, topicConfigResource(t.name), "retention.ms=7d", func(set, reset []string) suggest.Line {
 		var options suggest.Options
@@ -133,7 +130,7 @@ func (v *pageRequest) brokerSettings() error {
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(info.Brokers, func(b brokerInfo) bool { return strconv.Itoa(int(b.ID)) == name }) {
+		if !slices.ContainsFunc(info.Brokers, func(b ops.Broker) bool { return strconv.Itoa(int(b.ID)) == name }) {
 			return inputError("the URL does not specify a broker")
 		}
 		of.name, of.own = name, kmsg.ConfigSourceDynamicBrokerConfig
@@ -183,9 +180,8 @@ func (v *pageRequest) serveSettings(c *changeForm, of configResource, example st
 	}
 	c.ShowsSettings, c.All = true, v.trimmedFormValue("settings") == "all"
 	var err error
-	if c.Settings, err = v.settings(of, c.All); err != nil {
-		c.Hidden = append(c.Hidden, *v.toDisplayedError(err))
-	}
+	c.Settings, err = v.settings(of, c.All)
+	v.noteHidden(&c.Hidden, err)
 	return v.serveChange(c)
 }
 

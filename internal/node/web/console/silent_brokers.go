@@ -31,11 +31,11 @@ func (c *cluster) withShortTimeout() (bounded *cluster, end func()) {
 
 // noteFailure marks a broker as offline for the rest of the page, unless the error is its response.
 func (c *cluster) noteFailure(info *clusterInfo, id int32, err error) {
-	i := slices.IndexFunc(info.Brokers, func(b brokerInfo) bool { return b.ID == id })
+	i := slices.IndexFunc(info.Brokers, func(b ops.Broker) bool { return b.ID == id })
 	if i < 0 || errors.As(err, new(*kerr.Error)) {
 		return
 	}
-	info.Brokers[i].Offline = true
+	info.Brokers[i].Live = false
 	l := c.connTo(id)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,14 +46,7 @@ func (c *cluster) noteFailure(info *clusterInfo, id int32, err error) {
 }
 
 // liveIDs returns the brokers that are not offline, sorted.
-func (info *clusterInfo) liveIDs() (ids []int32) {
-	for _, b := range info.Brokers {
-		if !b.Offline {
-			ids = append(ids, b.ID)
-		}
-	}
-	return ids
-}
+func (info *clusterInfo) liveIDs() []int32 { return ops.LiveIDs(info.Brokers) }
 
 // findSilent notes the brokers that do not respond.
 func (c *cluster) findSilent(info *clusterInfo) {

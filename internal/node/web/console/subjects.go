@@ -42,14 +42,10 @@ func (s subjectRow) Topic() string {
 // newestSchemas returns the newest version of those subjects that exist. A registry that does not respond takes only a part of
 // the page's time.
 func (v *pageRequest) newestSchemas(subjects ...string) (rows []subjectRow, err error) {
-	registry, err := v.options.Registry(v.who)
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithTimeout(v.ctx, registryTimeout)
 	defer cancel()
 	for _, subject := range subjects {
-		switch s, err := registry.SchemaByVersion(ctx, subject, -1); {
+		switch s, err := v.registry.SchemaByVersion(ctx, subject, -1); {
 		case err == nil:
 			rows = append(rows, subjectRowOf(subject, &s))
 		case ops.RegistryStatus(err) != http.StatusNotFound:
@@ -69,17 +65,12 @@ type subjectsPage struct {
 }
 
 func (v *pageRequest) subjectsPage() error {
-	registry, err := v.options.Registry(v.who)
-	if err != nil {
-		return err
-	}
-	all, err := registry.Subjects(v.ctx)
+	all, err := v.registry.Subjects(v.ctx)
 	if err != nil {
 		return err
 	}
 	p := &subjectsPage{Find: v.trimmedFormValue("find")}
-	find := strings.ToLower(p.Find)
-	all = slices.DeleteFunc(all, func(subject string) bool { return !strings.Contains(strings.ToLower(subject), find) })
+	all = keepMatches(all, p.Find, func(subject string) string { return subject })
 	slices.Sort(all)
 	p.Total = len(all)
 	p.Skip, _ = strconv.Atoi(v.trimmedFormValue("skip"))
@@ -110,17 +101,13 @@ func (v *pageRequest) subjectPage() error {
 			return inputError(fmt.Sprintf("%q is not a version", text))
 		}
 	}
-	registry, err := v.options.Registry(v.who)
-	if err != nil {
-		return err
-	}
-	s, err := registry.SchemaByVersion(v.ctx, subject, version)
+	s, err := v.registry.SchemaByVersion(v.ctx, subject, version)
 	if err != nil {
 		return err
 	}
 	p := &subjectPage{subjectRow: subjectRowOf(subject, &s), Text: formatForDisplay([]byte(s.Schema.Schema), shownOfValue, true), References: s.References,
 		Command: suggest.Command("barnabas schema show %s:%d", subject, s.Version)}
-	if p.Versions, err = registry.SubjectVersions(v.ctx, subject); err != nil {
+	if p.Versions, err = v.registry.SubjectVersions(v.ctx, subject); err != nil {
 		return err
 	}
 	if at := slices.Index(p.Versions, s.Version); at > 0 {
@@ -128,7 +115,7 @@ func (v *pageRequest) subjectPage() error {
 	}
 	slices.Reverse(p.Versions)
 	p.Versions = p.Versions[:min(len(p.Versions), versionsOnPage)]
-	for _, c := range registry.Compatibility(sr.WithParams(v.ctx, sr.DefaultToGlobal), subject) {
+	for _, c := range v.registry.Compatibility(sr.WithParams(v.ctx, sr.DefaultToGlobal), subject) {
 		if c.Err == nil {
 			p.Compatibility = c.Level.String()
 		}

@@ -27,7 +27,11 @@ func (v *pageRequest) succeed(message, path string, query ...string) error {
 	value := base64.RawURLEncoding.EncodeToString(append(signSuccess(v.r, message), message...))
 	http.SetCookie(v.w, &http.Cookie{Name: successCookie, Value: value, Path: "/", MaxAge: 60, HttpOnly: true, Secure: v.r.TLS != nil,
 		SameSite: http.SameSiteStrictMode})
-	return v.seeOther(path, query...)
+	if len(query) > 0 {
+		path += "?" + queryOf(query...)
+	}
+	http.Redirect(v.w, v.r, path, http.StatusSeeOther)
+	return nil
 }
 
 // signSuccess binds a message to the browser's session, because a server on another port of the host can set cookies too.

@@ -45,13 +45,12 @@ func (v *pageRequest) tenantsPage() error {
 
 func tenantRowOf(s tenant.Status) tenantRow {
 	row, others := tenantRow{Prefix: s.Prefix, Violating: int(s.Violating)}, maps.Clone(s.Limits)
-	count := func(n int64) string { return numberText(n) }
 	for _, total := range []struct {
 		rule   tenant.Limit
 		used   int64
 		format func(int64) string
-	}{{tenant.MaxTopics, s.Topics, count}, {tenant.MaxPartitions, s.Partitions, count},
-		{tenant.MaxGroups, s.Groups, count}, {tenant.MaxStoredBytes, s.StoredBytes, sizeText}} {
+	}{{tenant.MaxTopics, s.Topics, countText}, {tenant.MaxPartitions, s.Partitions, countText},
+		{tenant.MaxGroups, s.Groups, countText}, {tenant.MaxStoredBytes, s.StoredBytes, sizeText}} {
 		use := tenantUse{Used: total.format(total.used)}
 		if limit, ok := s.Limits[total.rule]; ok {
 			use.Limit, use.IsNear, use.IsReached = total.format(limit), total.used >= limit-limit/10, total.used >= limit

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -17,16 +18,10 @@ type newTopicForm struct {
 	Partitions string
 	Replicas   string
 	Settings   string // key=value, one a line
-	Command    suggest.Line
-	Failure    *displayedError
+	plannedChange
 }
 
-func (v *pageRequest) showNewTopicForm() error {
-	f := v.readNewTopicForm()
-	return v.showPage("new-topic", "New topic", "topics", f)
-}
-
-func (v *pageRequest) readNewTopicForm() *newTopicForm {
+func (v *pageRequest) serveNewTopicForm() error {
 	f := &newTopicForm{Name: v.trimmedFormValue("name"), Partitions: v.trimmedFormValue("partitions"),
 		Replicas: v.trimmedFormValue("replicas"), Settings: normalizeLineEnds(v.r.FormValue("settings"))}
 	var words []string
@@ -40,50 +35,39 @@ func (v *pageRequest) readNewTopicForm() *newTopicForm {
 		words = append(words, "-c", line)
 	}
 	f.Command = suggest.Unlogged("barnabas topic create %s %s", cmp.Or(f.Name, "NAME"), suggest.Options(words))
-	return f
+	f.needs, f.success, f.done = deniedError{acl.Create, acl.Topic(f.Name)}, "Created topic "+f.Name+".", "/topics/"+f.Name
+	f.plan = f.planCreation
+	return v.serveForm(&f.plannedChange, "new-topic", "New topic", "topics", f)
 }
 
 // normalizeLineEnds converts the CR LF line ends that browsers send in form fields to LF.
 func normalizeLineEnds(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
 
-func (v *pageRequest) submitNewTopicForm() error {
-	f := v.readNewTopicForm()
-	if v.serveCommandIfRequested(f.Command) {
-		return nil
-	}
-	if err := v.createTopic(f); err != nil {
-		f.Failure = v.toDisplayedError(err)
-		return v.showPage("new-topic", "New topic", "topics", f)
-	}
-	return v.succeed("Created topic "+f.Name+".", "/topics/"+f.Name)
-}
-
-func (v *pageRequest) createTopic(f *newTopicForm) error {
+func (f *newTopicForm) planCreation(context.Context, ops.Client) (*ops.Plan, error) {
 	t := &ops.NewTopic{Name: f.Name, Partitions: -1, Replicas: -1}
 	if f.Name == "" {
-		return inputError("the topic needs a name")
+		return nil, inputError("the topic needs a name")
 	}
 	if f.Partitions != "" {
 		n, err := strconv.ParseInt(f.Partitions, 10, 32)
 		if err != nil || n < 1 {
-			return inputError(fmt.Sprintf("%s is not a valid number of partitions", f.Partitions))
+			return nil, inputError(fmt.Sprintf("%s is not a valid number of partitions", f.Partitions))
 		}
 		t.Partitions = int32(n)
 	}
 	if f.Replicas != "" {
 		n, err := strconv.ParseInt(f.Replicas, 10, 16)
 		if err != nil || n < 1 {
-			return inputError(fmt.Sprintf("%s is not a valid number of replicas", f.Replicas))
+			return nil, inputError(fmt.Sprintf("%s is not a valid number of replicas", f.Replicas))
 		}
 		t.Replicas = int16(n)
 	}
 	for _, line := range formLines(f.Settings) {
 		name, value, err := parseSetting(line)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		t.Configs = append(t.Configs, [2]string{name, *value})
 	}
-	_, err := ops.PlanTopicCreation([]*ops.NewTopic{t}, false).Execute(v.ctx, v.newOpsClient(), ops.Unconfirmed)
-	return opsError(err, acl.Create, acl.Topic(f.Name))
+	return ops.PlanTopicCreation([]*ops.NewTopic{t}, false), nil
 }

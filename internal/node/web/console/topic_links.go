@@ -47,24 +47,23 @@ func (v *pageRequest) addReaders(info *clusterInfo, p *topicPage, responses brok
 // addTopicSchemas adds the newest schemas of the topic's keys and values.
 func (v *pageRequest) addTopicSchemas(p *topicPage) {
 	var err error
-	if p.Schemas, err = v.newestSchemas(p.Name+"-key", p.Name+"-value"); err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	p.Schemas, err = v.newestSchemas(p.Name+"-key", p.Name+"-value")
+	v.noteHidden(&p.Hidden, err)
 }
 
 // addTopicACLs adds the ACLs that cover the topic: by its name, by a prefix, or as one of all topics.
 func (v *pageRequest) addTopicACLs(p *topicPage) {
 	if err := v.checkQuietly(acl.Describe, acl.Cluster()); err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+		v.noteHidden(&p.Hidden, err)
 		return
 	}
 	f := acl.Everything
 	f.ResourceType, f.ResourceName, f.PatternType = acl.TopicResource, &p.Name, acl.MatchPattern
 	rows, err := v.acls(f)
 	p.LacksAuthorizer = errors.Is(err, protocol.ErrSecurityDisabled)
-	if err != nil && !p.LacksAuthorizer {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	if !p.LacksAuthorizer {
+		v.noteHidden(&p.Hidden, err)
 	}
-	p.MoreACLs = max(0, len(rows)-aclsOfTopic)
-	p.ACLs = groupACLs(rows[:len(rows)-p.MoreACLs])
+	rows, p.MoreACLs = firstOf(rows, aclsOfTopic)
+	p.ACLs = groupACLs(rows)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
@@ -37,11 +38,9 @@ func (v *pageRequest) newTopicHead(t *topicMetadata, tab string) topicHead {
 // topicPage is the data for the page about one topic.
 type topicPage struct {
 	topicHead
-	Notices    applicationList
-	Count      int // number of partitions
-	Leaderless int
-	Behind     int // number of under-replicated partitions
-	Moving     int // number of partitions whose new replicas are catching up; they are not in Behind
+	Notices applicationList
+	Count   int // number of partitions
+	partitionProblems
 	Replicas   int
 	Offsets    ops.Total // end offset minus start offset, summed over the partitions shown
 	Bytes      int64     // -1: not known
@@ -95,11 +94,7 @@ func (p *partitionRow) Missing() []int32 {
 }
 
 // serveTopic serves a tab of the topic's page, and requests only what that tab shows. The records have their own route.
-func (v *pageRequest) serveTopic() error {
-	t, err := v.cluster.topic(v.r.PathValue("topic"))
-	if err != nil {
-		return err
-	}
+func (v *pageRequest) serveTopic(t *topicMetadata) (err error) {
 	p := &topicPage{topicHead: v.newTopicHead(t, cmp.Or(v.trimmedFormValue("tab"), "overview")), Count: len(t.partitions), Bytes: -1}
 	switch p.Tab {
 	case "overview":
@@ -123,14 +118,7 @@ func (v *pageRequest) serveTopic() error {
 func (v *pageRequest) addTopicOverview(p *topicPage, t *topicMetadata) error {
 	isMoving := v.movingTest()
 	for _, part := range t.partitions { // all of them, also those beyond the first page
-		switch {
-		case part.Leader < 0:
-			p.Leaderless++
-		case len(part.ISR) < len(part.Replicas) && isMoving(t.name, part.Partition):
-			p.Moving++
-		case len(part.ISR) < len(part.Replicas):
-			p.Behind++
-		}
+		p.count(part.Leader, len(part.ISR) < len(part.Replicas), func() bool { return isMoving(t.name, part.Partition) })
 	}
 	info, responses, err := v.addPartitionRows(p, t)
 	if err != nil {
@@ -141,9 +129,7 @@ func (v *pageRequest) addTopicOverview(p *topicPage, t *topicMetadata) error {
 	v.addReaders(info, p, responses)
 	v.addTopicSchemas(p)
 	v.addRetention(p)
-	if err := v.addRemoteSummary(p); err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	v.noteHidden(&p.Hidden, v.addRemoteSummary(p))
 	return nil
 }
 
@@ -153,13 +139,9 @@ func (v *pageRequest) addRetention(p *topicPage) {
 	if v.checkQuietly(acl.DescribeConfigs, acl.Topic(p.Name)) != nil {
 		return
 	}
-	rows, err := v.settings(topicConfigResource(p.Name), true)
+	values, err := ops.ReadSettings(v.ctx, v.newOpsClient(), kmsg.ConfigResourceTypeTopic, p.Name)
 	if err != nil {
 		return
-	}
-	values := map[string]string{}
-	for _, row := range rows {
-		values[row.Name] = row.Value
 	}
 	policy := config.SplitCSV(values["cleanup.policy"])
 	p.CleanupPolicy = cmp.Or(strings.Join(policy, ", "), "none")
@@ -203,16 +185,12 @@ func (v *pageRequest) addPartitionRows(p *topicPage, t *topicMetadata) (info *cl
 		p.Partitions = append(p.Partitions,
 			partitionRow{Partition: part.Partition, Leader: part.Leader, Replicas: part.Replicas, ISR: part.ISR, Start: -1, End: -1, Bytes: -1})
 	}
-	if err := v.addOffsets(p, t); err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	v.noteHidden(&p.Hidden, v.addOffsets(p, t))
 	if info, err = v.describe(); err != nil {
 		return nil, nil, err
 	}
 	responses = v.queryStats(info, statsapi.Question{Topic: t.name, Readers: t.name})
-	if err := v.addPartitionSizes(info, p); err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	v.noteHidden(&p.Hidden, v.addPartitionSizes(info, p))
 	v.addTraffic(p, responses)
 	sortRows(p.Order, p.Partitions, func(a, b partitionRow) int { return cmp.Compare(a.figure(p.Order.Column), b.figure(p.Order.Column)) })
 	return info, responses, nil
@@ -225,9 +203,7 @@ func (v *pageRequest) addTopicSettings(p *topicPage) {
 	if err == nil {
 		p.Settings, err = v.settings(topicConfigResource(p.Name), p.All)
 	}
-	if err != nil {
-		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
-	}
+	v.noteHidden(&p.Hidden, err)
 }
 
 // addOffsets adds the offsets of the partitions in t, and returns the first error.

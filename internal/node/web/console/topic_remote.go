@@ -7,7 +7,7 @@ func (v *pageRequest) addRemoteSummary(p *topicPage) error {
 	if !p.Marks.Tiered {
 		return nil
 	}
-	summaries, err := ops.RemoteSummaries(v.cluster.ctx, brokerRequestor{v.cluster, anyBroker}, []string{p.Name})
+	summaries, err := ops.RemoteSummaries(v.cluster.ctx, v.newOpsClient(), []string{p.Name})
 	if err != nil {
 		return err
 	}

@@ -28,12 +28,29 @@ type topicRow struct {
 	Marks      statsapi.Marks
 	Partitions int
 	Replicas   int // replication factor
+	partitionProblems
+	Bytes int64
+	Rate  int64   // records written per minute; -1: not known
+	held  []int32 // the topic's partition numbers, used to request their sizes
+}
+
+// partitionProblems counts the partitions of a topic that lack a leader or a replica.
+type partitionProblems struct {
 	Leaderless int
 	Behind     int // number of under-replicated partitions
 	Moving     int // number of partitions whose new replicas are catching up; they are not in Behind
-	Bytes      int64
-	Rate       int64   // records written per minute; -1: not known
-	held       []int32 // the topic's partition numbers, used to request their sizes
+}
+
+// count calls isMoving only if it must, because that may cost a request.
+func (c *partitionProblems) count(leader int32, lacksReplica bool, isMoving func() bool) {
+	switch {
+	case leader < 0:
+		c.Leaderless++
+	case lacksReplica && isMoving():
+		c.Moving++
+	case lacksReplica:
+		c.Behind++
+	}
 }
 
 // topicsPage is one page of the list of topics.
@@ -50,12 +67,8 @@ type topicsPage struct {
 	Deleted []deletedTopicRow // in the place of Rows
 }
 
-func (v *pageRequest) topicsPage() error {
+func (v *pageRequest) topicsPage(info *clusterInfo) error {
 	order, err := v.readOrder("name", string(statsapi.ByPartitions), string(statsapi.ByReplicas), string(statsapi.ByRate), string(statsapi.BySize))
-	if err != nil {
-		return err
-	}
-	info, err := v.describe()
 	if err != nil {
 		return err
 	}
@@ -154,14 +167,7 @@ func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic, isMoving
 	t.Partitions += len(part.Partitions)
 	for _, p := range part.Partitions {
 		t.Replicas = max(t.Replicas, len(p.Replicas))
-		switch {
-		case p.LeaderID < 0:
-			t.Leaderless++
-		case len(p.ISR) < len(p.Replicas) && isMoving(t.Name, p.Partition):
-			t.Moving++
-		case len(p.ISR) < len(p.Replicas):
-			t.Behind++
-		}
+		t.count(p.LeaderID, len(p.ISR) < len(p.Replicas), func() bool { return isMoving(t.Name, p.Partition) })
 		t.held = append(t.held, p.Partition)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,7 +27,7 @@ type deletedTopicRow struct {
 
 // deletedTopicsPage shows the deleted topics, the newest deletion first.
 func (v *pageRequest) deletedTopicsPage(p *topicsPage) error {
-	all, err := ops.DeletedTopics(v.cluster.ctx, brokerRequestor{cluster: v.cluster, id: anyBroker})
+	all, err := ops.DeletedTopics(v.cluster.ctx, v.newOpsClient())
 	switch {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return &deniedError{acl.Describe, acl.Cluster()}
@@ -37,9 +36,7 @@ func (v *pageRequest) deletedTopicsPage(p *topicsPage) error {
 	case err != nil:
 		return err
 	}
-	all = slices.DeleteFunc(all, func(d adminapi.DeletedTopic) bool {
-		return !strings.Contains(strings.ToLower(d.Name), strings.ToLower(p.Find))
-	})
+	all = keepMatches(all, p.Find, func(d adminapi.DeletedTopic) string { return d.Name })
 	slices.SortStableFunc(all, func(a, b adminapi.DeletedTopic) int { return cmp.Compare(b.DeletedMs, a.DeletedMs) })
 	if len(all) > topicsOnPage {
 		all = all[:topicsOnPage]
@@ -57,7 +54,8 @@ func (v *pageRequest) deletedTopicsPage(p *topicsPage) error {
 func (v *pageRequest) undeleteTopic() error {
 	name, id := v.r.URL.Query().Get("name"), v.r.URL.Query().Get("id")
 	c := &changeForm{Title: "Undelete the topic", Button: "Undelete the topic", Section: "topics", Back: deletedTopicsPath, BackText: "Deleted topics",
-		Action: "/undelete-topic?" + queryOf("name", name, "id", id), done: "/topics/" + url.PathEscape(name)}
+		Action: "/undelete-topic?" + queryOf("name", name, "id", id)}
+	c.done = "/topics/" + url.PathEscape(name)
 	c.Command = suggest.Command("barnabas topic undelete %s --id %s --execute", name, id)
 	c.isPreviewed, c.needs, c.success = true, deniedError{acl.Alter, acl.Cluster()}, "Undeleted topic "+name+"."
 	c.plan = func(ctx context.Context, client ops.Client) (*ops.Plan, error) {

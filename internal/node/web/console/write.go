@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,7 +55,7 @@ func (v *pageRequest) readSchemaChoices(p *producePage) {
 				c.Newest = &found[i]
 			}
 		}
-		c.Use = v.r.PostFormValue(field) != "" || (v.r.Method != http.MethodPost && c.Newest != nil)
+		c.Use = v.r.PostFormValue(field) != "" || (!v.isPost() && c.Newest != nil)
 	}
 }
 
@@ -74,13 +73,9 @@ func (v *pageRequest) encode(c schemaChoice, what, text, message string) ([]byte
 		return nil, err
 	}
 	defer end()
-	registry, err := v.options.Registry(v.who)
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithTimeout(v.ctx, registryTimeout)
 	defer cancel()
-	codec, err := serde.NewReadableSchemas(registry).Codec(ctx, c.Newest.ID)
+	codec, err := serde.NewReadableSchemas(v.registry).Codec(ctx, c.Newest.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -102,11 +97,7 @@ func (p *producePage) Partitioners() []partitionerChoice {
 // LastPartition returns the number of the topic's last partition.
 func (p *producePage) LastPartition() int { return p.Partitions - 1 }
 
-func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
-	t, err := v.cluster.topic(v.r.PathValue("topic"))
-	if err != nil {
-		return nil, nil, err
-	}
+func (v *pageRequest) readProduceForm(t *topicMetadata) *producePage {
 	p := &producePage{Topic: t.name, Partitions: len(t.partitions), Partition: v.trimmedFormValue("partition"), Key: v.r.FormValue("key"),
 		Value: normalizeLineEnds(v.r.FormValue("value")), Headers: normalizeLineEnds(v.r.FormValue("headers")), Delete: v.trimmedFormValue("delete") != ""}
 	p.Partitioner = v.trimmedFormValue("partitioner")
@@ -121,10 +112,8 @@ func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 	if p.Key != "" {
 		words = append(words, "--key", p.Key)
 	}
-	for line := range strings.Lines(p.Headers) {
-		if line = strings.TrimSpace(line); line != "" {
-			words = append(words, "-H", line)
-		}
+	for _, line := range formLines(p.Headers) {
+		words = append(words, "-H", line)
 	}
 	if p.Partition != "" {
 		words = append(words, "-p", p.Partition)
@@ -144,21 +133,13 @@ func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 		}
 	}
 	p.Command = suggest.Unlogged("barnabas produce %s %s", arguments, suggest.Options(words))
-	return p, t, nil
+	return p
 }
 
-func (v *pageRequest) showProduceForm() error {
-	p, _, err := v.readProduceForm()
-	if err != nil {
-		return err
-	}
-	return v.showPage("write", p.Topic+": write a record", "topics", p)
-}
-
-func (v *pageRequest) submitProduceForm() error {
-	p, t, err := v.readProduceForm()
-	if err != nil {
-		return err
+func (v *pageRequest) serveProduceForm(t *topicMetadata) error {
+	p := v.readProduceForm(t)
+	if !v.isPost() {
+		return v.showPage("write", p.Topic+": write a record", "topics", p)
 	}
 	if v.serveCommandIfRequested(p.Command) {
 		return nil
@@ -224,10 +205,7 @@ func (v *pageRequest) recordOfForm(p *producePage, t *topicMetadata) (record *kg
 	if record.Partition, err = choosePartition(p, t, record.Key); err != nil {
 		return nil, err
 	}
-	for line := range strings.Lines(p.Headers) {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
-		}
+	for _, line := range formLines(p.Headers) {
 		name, value, ok := strings.Cut(line, "=")
 		if !ok {
 			return nil, inputError(fmt.Sprintf("write headers as name=value, one per line, not as %s", line))
