@@ -18,11 +18,12 @@ const MaxSpan = time.Hour
 //
 // A nil Span has ended.
 type Span struct {
-	log      *Log
-	first    Event
-	hasEntry bool         // false if the first event was only counted
+	// Each request reads last and first.Time, so they stand side by side, in one cache line.
 	last     atomic.Int64 // nanoseconds from the beginning to the last use, or spanEnded
-	timer    *time.Timer  // guarded by log.mu
+	first    Event
+	log      *Log
+	hasEntry bool        // false if the first event was only counted
+	timer    *time.Timer // guarded by log.mu
 }
 
 const spanEnded = -1
@@ -54,11 +55,12 @@ func (l *Log) beginSpan(e Event, waits bool) (*Span, error) {
 }
 
 // Use notes a use. It returns false if the span has ended, and the caller must then begin a new one.
-func (s *Span) Use(now time.Time) bool {
-	if s == nil {
-		return false
-	}
-	elapsed := int64(now.Sub(s.first.Time))
+func (s *Span) Use(now time.Time) bool { return s != nil && s.useAfter(int64(now.Sub(s.first.Time))) }
+
+// UseNow is Use(time.Now()), but reads only the monotonic clock.
+func (s *Span) UseNow() bool { return s != nil && s.useAfter(int64(time.Since(s.first.Time))) }
+
+func (s *Span) useAfter(elapsed int64) bool {
 	if elapsed >= int64(MaxSpan) {
 		s.End()
 		return false

@@ -62,6 +62,8 @@ type fetch struct {
 	confirming   <-chan struct{}
 	// lacksProof is set if the last read withheld the end of a partition because the leadership is unproven; see withhold.
 	lacksProof bool
+	// recordedTopic is the topic for which the present read has last called AuditAccess with success.
+	recordedTopic string
 }
 
 // fetchBuffers holds the parts of a fetch whose size grows with the number of partitions. Later requests reuse them.

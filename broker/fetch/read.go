@@ -28,7 +28,7 @@ func (f *fetch) readAllPartitions() bool {
 	f.results = f.results[:0]
 	f.held.Store(false)
 	f.r.Scratch, f.lacksCopyMemory, f.remoteBlockBytes = f.r.Scratch[:0], false, 0
-	f.confirming, f.lacksProof = nil, false
+	f.confirming, f.lacksProof, f.recordedTopic = nil, false, ""
 	image := f.h.Image()
 	// A request without partitions normally gets its response at once. There are two exceptions, which wait. One is an incremental fetch:
 	// its list is empty because all partitions of the session are quiet. The other is any request in a follower's session.
@@ -291,7 +291,14 @@ func (f *fetch) authorizeAndFindPartition(image *metadata.Image, p *fetchPartiti
 	if f.r.Version >= 13 && !partition.IsOf(p.key.id) {
 		return nil, protocol.ErrInconsistentTopicID
 	}
-	return partition, f.h.AuditAccess(f.r, image, f.operation(), name)
+	// A read may have hundreds of partitions of a topic, usually in a row. The audit log knows only topics, so the first one is enough.
+	if name != f.recordedTopic {
+		if err := f.h.AuditAccess(f.r, image, f.operation(), name); err != nil {
+			return partition, err
+		}
+		f.recordedTopic = name
+	}
+	return partition, nil
 }
 
 // topicIsZstd reports whether the topic has compression.type=zstd.

@@ -60,10 +60,11 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 	// Copy the topic's schema checks before AuditAccess. AuditAccess may wait for the audit log, and each wait first flushes the
 	// connection's run. If that append fails, it clears p.c.target, and without the copy we would skip the schema checks.
 	checks := p.c.target.checks
-	if p.c.target.isAudited {
+	if p.c.target.isAudited && !topic.isRecorded {
 		if err := p.h.AuditAccess(p.r, checked.image, acl.Write, topic.name); err != nil {
 			return nil, opts, err
 		}
+		topic.isRecorded = true
 	}
 	if err := p.h.checkStoredBytes(partition, asked.Records); err != nil {
 		explainInResponse(out, err)
@@ -118,6 +119,8 @@ type checkedTopic struct {
 	name      string          // empty if the request has an unknown id
 	id        protocol.UUID
 	rejection protocol.ErrorCode // not None if the topic does not exist, or if the client may not write to it
+	// isRecorded is true once the audit log has this write. The further partitions of the topic need not record it again.
+	isRecorded bool
 }
 
 // checkTopic finds the topic that the request names, and authorizes the write. A client without the permission gets the same

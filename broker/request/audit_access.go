@@ -18,10 +18,32 @@ type recordedAccesses struct {
 	// mu is also held while an audit entry is written. So other requests of the connection wait until the entry is in the audit log, and
 	// cannot read or write the audited topic earlier.
 	mu       sync.Mutex
+	latest   latestAccess
 	recorded map[access]*audit.Span // the span is nil for a follower
 	isClosed bool                   // the connection has closed
 	pruneAt  int                    // when recorded reaches this size, its keys for deleted topics and earlier logins are removed
 	failed   time.Time              // when the write of an entry last failed
+}
+
+// latestAccess is the last access that was found in recordedAccesses.recorded. Most connections use one topic again and again. With small
+// requests, the lookups in the metadata and in the map would cost several percent of the broker's CPU time.
+type latestAccess struct {
+	session *network.Session // a new login replaces it
+	version int64            // of the image in which the topic was audited
+	topic   string
+	op      acl.Operation
+	span    *audit.Span
+}
+
+// continuesLatest notes the access and returns true if it is like the latest one, and needs no new entry.
+func (a *recordedAccesses) continuesLatest(session *network.Session, image *metadata.Image, op acl.Operation, topic string) bool {
+	// The lock may be held while an entry is written. The topic may not be audited at all, and then must not wait for that.
+	if a == nil || !a.mu.TryLock() {
+		return false
+	}
+	defer a.mu.Unlock()
+	l := &a.latest
+	return l.session == session && l.version == image.Version() && l.op == op && l.topic == topic && (op == acl.ClusterAction || l.span.UseNow())
 }
 
 // access identifies a read or write that needs audit entries of its own.
@@ -49,21 +71,25 @@ func (c *Context) AuditsAccess(image *metadata.Image, topic string) bool {
 // For the fetch of a follower, op is ClusterAction. AuditAccess then neither waits nor fails, because replication must not depend on the
 // audit log. It records only the first fetch of a connection.
 func (c *Context) AuditAccess(r *network.Request, image *metadata.Image, op acl.Operation, topic string) error {
-	if !c.AuditsAccess(image, topic) {
+	if !c.Audit.Enabled() {
+		return nil
+	}
+	client := ClientOf(r)
+	if client.accesses.Load().continuesLatest(r.Session, image, op, topic) || !c.AuditsAccess(image, topic) {
 		return nil
 	}
 	key := access{principal: r.Session.Principal, token: r.Session.TokenID, op: op}
 	if t := image.Topic(topic); t != nil {
 		key.topic = t.ID
 	}
-	client := ClientOf(r)
 	if client.accesses.Load() == nil {
 		client.accesses.CompareAndSwap(nil, &recordedAccesses{recorded: map[access]*audit.Span{}})
 	}
 	a := client.accesses.Load()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if open, isKnown := a.recorded[key]; (isKnown && op == acl.ClusterAction) || open.Use(time.Now()) {
+	if open, isKnown := a.recorded[key]; (isKnown && op == acl.ClusterAction) || open.UseNow() {
+		a.latest = latestAccess{session: r.Session, version: image.Version(), topic: topic, op: op, span: open}
 		return nil
 	}
 	var span *audit.Span
