@@ -21,7 +21,11 @@ func (b *Broker) openAudit(ctx context.Context, c config.Audit) error {
 		opts.Default = b.opts.DefaultAudit
 	}
 	if c.LogFile != "" {
-		f, err := audit.Open(ctx, c, b.NodeID, b.Metadata, b.Logger)
+		var dirs []string
+		if !b.opts.Env.IsSimulated() { // package audit uses the real disk
+			dirs = b.onlineDirs()
+		}
+		f, err := audit.Open(ctx, c, b.NodeID, dirs, b.Metadata, b.Logger)
 		if err != nil {
 			return fmt.Errorf("barnabas.audit.log.file: %w", err)
 		}
@@ -38,20 +42,24 @@ func (b *Broker) openAudit(ctx context.Context, c config.Audit) error {
 		opts.Sinks = append(opts.Sinks, b.auditTopic)
 	}
 	b.Audit = audit.New(opts)
-	unauditedSince, isKnown := b.usage.BeginRun(b.auditPath() != "")
-	if b.auditPath() != "" {
+	b.auditScanner = audit.NewScanner(b.Audit, c.LogFile, b.opts.DefaultAudit)
+	hasFile := c.LogFile != "" || b.opts.DefaultAudit != nil
+	unauditedSince, isKnown := b.usage.BeginRun(hasFile)
+	if hasFile {
 		b.Audit.RecordStart(audit.EarlierRuns{AreNone: b.opts.IsNew && !isKnown, AreUnknown: !isKnown, UnauditedSince: unauditedSince})
 		b.stopCoverage = b.watchCoverage()
 	}
 	return nil
 }
 
-// auditPath returns the path of the audit file, or "" if the broker has none.
-func (b *Broker) auditPath() string {
-	if b.opts.DefaultAudit != nil {
-		return b.opts.DefaultAudit.Path
+// onlineDirs returns the paths of the data directories that have not failed.
+func (b *Broker) onlineDirs() (paths []string) {
+	for _, dir := range b.logs.Dirs() {
+		if dir.Err == nil {
+			paths = append(paths, dir.Path)
+		}
 	}
-	return b.opts.Config.Broker().Audit.LogFile
+	return paths
 }
 
 // watchCoverage records which topics are audited, and which brokers leave, until stop is called. A sink may wait for a disk or for the

@@ -128,8 +128,8 @@ type Broker struct {
 	review     *tracking.Review
 	budget     *limit.Budget // for the state of all coordinators
 
-	stopCoverage func()        // ends watchCoverage; nil without an audit log
-	auditScans   chan struct{} // limits the searches that read at the same time
+	stopCoverage func() // ends watchCoverage; nil without an audit log
+	auditScanner *audit.Scanner
 
 	backFromCrash time.Time // when the broker began to serve after an unclean shutdown; zero after a clean one
 

@@ -9,13 +9,8 @@ import (
 
 // openUsage reads when ACLs and users were last used.
 func (b *Broker) openUsage() {
-	opts := usage.Options{FS: env.OrOS(b.opts.Env.FS), NoSync: b.opts.NoSync, Logger: b.Logger, ACLs: b.ACLs,
+	opts := usage.Options{FS: env.OrOS(b.opts.Env.FS), Dirs: b.onlineDirs(), NoSync: b.opts.NoSync, Logger: b.Logger, ACLs: b.ACLs,
 		Passwords: b.security.PasswordFacts, IsWanted: b.ACLs != nil || b.opts.Config.Broker().Audit.Enabled()}
-	for _, dir := range b.logs.Dirs() {
-		if dir.Err == nil {
-			opts.Dirs = append(opts.Dirs, dir.Path)
-		}
-	}
 	opts.EachSession = func(visit func(auth.Principal)) {
 		b.Sockets.HasSession(func(s *network.Session) bool {
 			if s.Authenticated {

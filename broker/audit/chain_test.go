@@ -266,7 +266,7 @@ func TestChainDeletesFilesOnlyAfterNote(t *testing.T) {
 func TestFileWithoutKeyKeepsItsBound(t *testing.T) {
 	dir := t.TempDir()
 	c := config.Audit{LogFile: filepath.Join(dir, "audit.log"), MaxBytes: 8000}
-	sink, err := Open(t.Context(), c, 1, nil, slog.Default())
+	sink, err := Open(t.Context(), c, 1, nil, nil, slog.Default())
 	must(t, err)
 	defer sink.Close()
 	for n := range 200 {

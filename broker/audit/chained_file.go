@@ -28,6 +28,8 @@ type chainedFile struct {
 	maxBytes int64
 	heads    headStore
 	logger   *slog.Logger
+	// lacksHead is true if the files did not have the entry of the noted head when they were opened.
+	lacksHead bool
 
 	rotated chan struct{} // capacity 1; wakes the goroutine that saves the head
 	cancel  context.CancelFunc
@@ -100,7 +102,8 @@ func (c *chainedFile) resume(ctx context.Context, isNoted bool) error {
 			return err
 		}
 	}
-	if !hasNoted {
+	c.lacksHead = !hasNoted
+	if c.lacksHead {
 		c.logger.Error("the audit log lacks an entry that this node has written; run barnabas audit verify", "file", c.path, "entry", noted.Last)
 	}
 	return nil

@@ -28,6 +28,10 @@ const (
 // record that there was one.
 const BrokerLeft = "left"
 
+// RemovedMember is the beginning of Change.Resource for a node, or an earlier disk of a node, that the quorum's leader has removed from
+// Raft. The node's id follows. The metadata does not list dedicated controllers, so only this shows that there was one.
+const RemovedMember = "Member:"
+
 // EarlierRuns is what a node knows at its start about the time before.
 type EarlierRuns struct {
 	AreNone        bool
@@ -44,7 +48,7 @@ func (l *Log) RecordStart(earlier EarlierRuns) {
 	case earlier.AreUnknown:
 		outcome = Upgraded
 	case !earlier.UnauditedSince.IsZero():
-		l.RecordAsync(Event{Kind: Coverage, Outcome: Missing, Since: earlier.UnauditedSince, Reason: "the node had no audit log"})
+		l.RecordAsync(Event{Kind: Coverage, Outcome: Missing, Since: earlier.UnauditedSince, Reason: reasonUnaudited})
 	}
 	l.RecordAsync(Event{Kind: Coverage, Outcome: outcome})
 }

@@ -51,25 +51,31 @@ type queuedLine struct {
 // OpenDefault returns the default file at once. dirs are the data directories that are online. The file stays in the one that has it
 // already, so that another order of log.dirs does not hide the history. The store must stay open until the file is closed.
 func OpenDefault(dirs []string, c config.Audit, node int32, store metadata.Store, logger *slog.Logger) *DefaultFile {
-	c.LogFile = filepath.Join(dirs[0], DefaultName)
-	var newest time.Time
-	for _, dir := range dirs {
-		path := filepath.Join(dir, DefaultName)
-		if info, err := os.Stat(path); err == nil && info.ModTime().After(newest) {
-			c.LogFile, newest = path, info.ModTime()
-		}
-	}
+	c.LogFile = newestFile(dirs, DefaultName)
 	return startDefaultFile(c.LogFile, func(ctx context.Context) (Sink, error) {
 		if c.IsBoundByDisk {
 			total, _, _ := platform.DiskSpace(filepath.Dir(c.LogFile))
 			c.MaxBytes = defaultMaxBytes(total)
 		}
-		sink, err := Open(ctx, c, node, store, logger)
+		sink, err := Open(ctx, c, node, dirs, store, logger)
 		if err != nil && ctx.Err() == nil {
 			logger.Error("cannot open the audit log", "file", c.LogFile, "err", err)
 		}
 		return sink, err
 	})
+}
+
+// newestFile returns the path of the newest file with a name in one of the directories. If none has it, the path is in the first.
+func newestFile(dirs []string, name string) string {
+	found := filepath.Join(dirs[0], name)
+	var newest time.Time
+	for _, dir := range dirs {
+		path := filepath.Join(dir, name)
+		if info, err := os.Stat(path); err == nil && info.ModTime().After(newest) {
+			found, newest = path, info.ModTime()
+		}
+	}
+	return found
 }
 
 // defaultMaxBytes returns the bound for a disk of the given size, which is 0 if it is unknown.

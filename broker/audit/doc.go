@@ -16,7 +16,8 @@
 // the key and the head.
 //
 // A search must find all that happened in a period, or say what it cannot know. So the use of a connection is recorded as a [Span],
-// and entries of the kind [Coverage] say what the logs lack. [Scan] selects lines from the files, and package auditsearch evaluates them.
+// and entries of the kind [Coverage] say what the logs lack. A start notices if the files have lost their end (end_mark.go).
+// [Scan] selects lines from the files, and package auditsearch evaluates them.
 //
 // Any number of goroutines may use a Log. With [Options.FailClosed], [Log.Record] waits until the event is stored, and the caller
 // must not perform the action if that fails.

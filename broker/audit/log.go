@@ -72,9 +72,11 @@ const maxClientIDBytes = 256
 // mostLines is how many different denials of one client are tracked; see LogLimiter.Most.
 const mostLines = 4096
 
+const defaultEvery = 10 * time.Second
+
 // New returns a Log.
 func New(opts Options) *Log {
-	opts.Every = cmp.Or(opts.Every, 10*time.Second)
+	opts.Every = cmp.Or(opts.Every, defaultEvery)
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}

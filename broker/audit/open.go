@@ -2,10 +2,12 @@ package audit
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -38,20 +40,48 @@ func checkAndReadKeys(c config.Audit) (keys.Ring, error) {
 // Open opens the sink for barnabas.audit.log.file. With a key it waits until the controller responds or ctx ends, and the
 // store must stay open until the sink is closed. Without a key it returns a sink even if the file cannot be opened, and each
 // line tries again.
-func Open(ctx context.Context, c config.Audit, node int32, store metadata.Store, logger *slog.Logger) (Sink, error) {
+//
+// If the files lack entries that the node has written, Open records that. dirs are the data directories that are online, of which
+// one has the end mark. There may be none.
+func Open(ctx context.Context, c config.Audit, node int32, dirs []string, store metadata.Store, logger *slog.Logger) (Sink, error) {
 	ring, err := checkAndReadKeys(c)
 	if err != nil {
 		return nil, err
 	}
-	f := &File{path: c.LogFile}
-	if ring != nil {
-		chain, err := openChainedFile(ctx, f, newChainKeys(ring, node), c.MaxBytes, storedHead{store, metadata.AuditHeadKey(node)}, logger)
+	end := inspectEnd(c.LogFile, dirs)
+	var sink Sink
+	if ring == nil {
+		sink, err = openPlainFile(c, logger)
+	} else {
+		chain, err := openChainedFile(ctx, &File{path: c.LogFile}, newChainKeys(ring, node), c.MaxBytes, storedHead{store, metadata.AuditHeadKey(node)}, logger)
 		if err != nil {
 			return nil, err
 		}
+		if chain.lacksHead && end.hasEntries { // the mark may have been restored together with the files
+			end.lossReason = reasonLostEnd
+		}
 		chain.start()
-		return chain, nil
+		sink = chain
 	}
+	sink = withEndMark(sink, c.LogFile, dirs, logger)
+	if end.lossReason != "" {
+		logger.Warn("entries are missing at the end of the audit log", "file", c.LogFile, "reason", end.lossReason)
+		loss := Event{Time: time.Now(), Node: node, Kind: Coverage, Outcome: Missing, Reason: end.lossReason}
+		if !end.lastEntry.IsZero() {
+			loss.Since = end.lastEntry.Add(-defaultEvery) // a lost count may have had events from before the last entry
+		}
+		line, _ := json.Marshal(&loss) // no field can fail
+		sink.Write(line, func(failed error) {
+			if failed != nil {
+				logger.Error("cannot write an audit event", "kind", string(Coverage), "err", failed)
+			}
+		})
+	}
+	return sink, err
+}
+
+func openPlainFile(c config.Audit, logger *slog.Logger) (*File, error) {
+	f := &File{path: c.LogFile}
 	if c.MaxBytes > 0 {
 		f.rotateBytes, f.infix = fileBytesFor(c.MaxBytes), plainInfix
 		f.onRotated = func() {

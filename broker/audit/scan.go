@@ -16,8 +16,14 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 )
 
-// pageScanBytes is how much of the files one call of Scan reads, so that a search shows progress and can be interrupted.
-const pageScanBytes = 64 << 20
+const (
+	// pageScanBytes is how much of the files one call of Scan reads, so that a search shows progress and can be interrupted.
+	pageScanBytes = 64 << 20
+	// blockBytes is the size of one read. A [prefilter] passes over a block several times, so it should stay in the processor's cache.
+	blockBytes = 128 << 10
+	// sampleBytes is the length of the sample for [newPrefilter].
+	sampleBytes = 32 << 10
+)
 
 // timeSlack is how far the time of an entry may differ from the time at which it was written.
 const timeSlack = 5 * time.Minute
@@ -28,16 +34,18 @@ var ErrRotatedAway = errors.New("the node has deleted its oldest audit files dur
 // Scan returns the next page of the lines that a request selects, from the audit file at path and its rotated files. It parses no JSON
 // and keeps no state. A node may write and rotate the files at the same time.
 func Scan(ctx context.Context, path string, req adminapi.AuditScan) (page adminapi.AuditPage, err error) {
-	// The active file is opened before the others are listed. In the opposite order, a rotation in between would hide a file.
-	active, err := os.Open(path)
-	if err == nil {
-		defer active.Close() //nolint:errcheck // read only
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return page, err
-	}
-	files, err := listLog(path, active)
+	files, closeFiles, err := openLog(path)
+	defer closeFiles()
 	if err != nil {
 		return page, err
+	}
+	if req.IsEstimate {
+		for _, f := range files {
+			if !f.isOutside(&req) {
+				page.ScannedBytes += f.info.Size()
+			}
+		}
+		return page, nil
 	}
 	at, offset := 0, int64(0)
 	if req.From == nil {
@@ -55,16 +63,13 @@ func Scan(ctx context.Context, path string, req adminapi.AuditScan) (page admina
 		return page, nil
 	}
 	page.IsUnchained = strings.HasPrefix(files[at].suffix, plainInfix)
-	offset, isAtEnd, err := files[at].scan(ctx, offset, &req, &page)
+	isAtEnd, err := files[at].scan(ctx, offset, &req, &page)
+	offset += page.ScannedBytes
 	if isAtEnd {
 		at, offset = at+1, 0
 	}
 	if at < len(files) {
 		page.Next = &adminapi.AuditCursor{Suffix: files[at].suffix, FirstLine: digestOf(files[at].firstLine()), Offset: offset}
-		for _, f := range files[at:] {
-			page.BytesLeft += f.info.Size()
-		}
-		page.BytesLeft -= offset
 	}
 	return page, err
 }
@@ -74,6 +79,16 @@ type logFile struct {
 	path, suffix string // the suffix of the active file is empty
 	info         fs.FileInfo
 	active       *os.File // nil for a rotated file
+}
+
+// openLog returns the files of the log at path; see listLog. The caller must call closeFiles, also after an error.
+func openLog(path string) (files []logFile, closeFiles func(), err error) {
+	// The active file is opened before the others are listed. In the opposite order, a rotation in between would hide a file.
+	active, err := os.Open(path)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		files, err = listLog(path, active)
+	}
+	return files, func() { _ = active.Close() }, err // it is only read; Close of a nil file does nothing
 }
 
 // listLog returns the files that are not empty, oldest first. The last is the one that was active when it was opened; active is nil if
@@ -119,17 +134,27 @@ func digestOf(line []byte) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// visit calls more for the lines from an offset on, until it returns false.
-func (f logFile) visit(offset int64, more func(fileLine) bool) (err error) {
-	file := f.active
-	if file == nil {
-		if file, err = os.Open(f.path); errors.Is(err, fs.ErrNotExist) {
-			return ErrRotatedAway
-		} else if err != nil {
-			return err
-		}
-		defer file.Close() //nolint:errcheck // read only
+// read calls use with the open file.
+func (f logFile) read(use func(*os.File) error) error {
+	if f.active != nil {
+		return use(f.active)
 	}
+	file, err := os.Open(f.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return ErrRotatedAway
+	} else if err != nil {
+		return err
+	}
+	defer file.Close() //nolint:errcheck // read only
+	return use(file)
+}
+
+// visit calls more for the lines from an offset on, until it returns false.
+func (f logFile) visit(offset int64, more func(fileLine) bool) error {
+	return f.read(func(file *os.File) error { return visitFrom(file, offset, more) })
+}
+
+func visitFrom(file *os.File, offset int64, more func(fileLine) bool) error {
 	if _, err := file.Seek(offset, io.SeekStart); err != nil {
 		return err
 	}
@@ -140,9 +165,6 @@ func (f logFile) visit(offset int64, more func(fileLine) bool) (err error) {
 	}
 	return nil
 }
-
-// headBytes is the length within which a line has its time, its node, its kind and its outcome.
-const headBytes = 160
 
 // firstLine returns the beginning of the first line, or nil if it cannot be read.
 func (f logFile) firstLine() (first []byte) {
@@ -179,54 +201,54 @@ func (f logFile) isOutside(req *adminapi.AuditScan) bool {
 	return ok && first.After(req.Until.Add(timeSlack))
 }
 
-// scan adds lines to the page, and returns the offset after the last line that it has read.
-func (f logFile) scan(ctx context.Context, offset int64, req *adminapi.AuditScan, page *adminapi.AuditPage) (next int64, isAtEnd bool, err error) {
+// scan adds the lines from an offset on to an empty page, until that is full.
+func (f logFile) scan(ctx context.Context, offset int64, req *adminapi.AuditScan, page *adminapi.AuditPage) (isAtEnd bool, err error) {
 	selects := NewSelector(req)
-	next, isAtEnd = offset, true
-	err = f.visit(offset, func(l fileLine) bool {
-		// A line without its end is being written, or was cut off. But the last line of a copy may just lack the line end.
-		if (!l.isTorn || bytes.HasSuffix(l.text, []byte("}"))) && selects(l.text) {
-			page.Lines = append(append(page.Lines, l.text...), '\n')
+	add := func(line []byte) {
+		if selects(line) {
+			page.Lines = append(append(page.Lines, line...), '\n')
 		}
-		next = offset + l.end
-		isAtEnd = len(page.Lines) < adminapi.PageBytes && l.end < pageScanBytes
-		return isAtEnd
-	})
-	return next, isAtEnd, errors.Join(err, ctx.Err())
-}
-
-// NewSelector returns a function that reports whether the request selects a line. A line without a time is selected, so that the
-// search can report it.
-func NewSelector(req *adminapi.AuditScan) func(line []byte) bool {
-	return func(line []byte) bool {
-		isNote := isCoverage(line)
-		if !isNote && bytes.HasPrefix(line, []byte(`{"`)) {
-			for _, choices := range req.Texts {
-				if !slices.ContainsFunc(choices, func(text []byte) bool { return bytes.Contains(line, text) }) {
-					return false
+	}
+	err = f.read(func(file *os.File) error {
+		var filter prefilter
+		buffer := make([]byte, blockBytes)
+		for !isAtEnd && len(page.Lines) < adminapi.PageBytes && page.ScannedBytes < pageScanBytes {
+			n, err := file.ReadAt(buffer, offset+page.ScannedBytes)
+			if err != nil && err != io.EOF {
+				return err
+			}
+			if page.ScannedBytes == 0 {
+				filter = newPrefilter(req, buffer[:min(n, sampleBytes)])
+			}
+			block := buffer[:bytes.LastIndexByte(buffer[:n], '\n')+1]
+			for line := range filter.candidates(block) {
+				add(line)
+			}
+			page.ScannedBytes += int64(len(block))
+			if len(block) > 0 {
+				continue
+			}
+			// The file ends here, or the next line is longer than the buffer, or it has no line end.
+			isAtEnd = true
+			err = visitFrom(file, offset+page.ScannedBytes, func(l fileLine) bool {
+				// A line without its end is being written, or was cut off. But the last line of a copy may just lack the line end.
+				if !l.isTorn || bytes.HasSuffix(l.text, []byte("}")) {
+					add(l.text)
 				}
+				page.ScannedBytes, isAtEnd = page.ScannedBytes+l.end, l.isTorn
+				return false
+			})
+			if err != nil {
+				return err
 			}
 		}
-		at, ok := timeOf(line)
-		isEarlyEnough := req.Until.IsZero() || at.Before(req.Until) || (isNote && req.WithLaterCoverage)
-		return !ok || (isEarlyEnough && !at.Before(req.Since))
-	}
+		return nil
+	})
+	return isAtEnd, errors.Join(err, ctx.Err())
 }
 
-// isCoverage can rely on the text, because JSON escapes the quotes in a name that a client has chosen.
-func isCoverage(line []byte) bool {
-	return bytes.Contains(line[:min(len(line), headBytes)], []byte(`"kind":"`+Coverage+`"`))
-}
-
-func timeOf(line []byte) (at time.Time, ok bool) {
-	_, rest, _ := bytes.Cut(line[:min(len(line), headBytes)], []byte(`"time":"`))
-	text, _, _ := bytes.Cut(rest, []byte(`"`))
-	err := at.UnmarshalText(text)
-	return at, err == nil
-}
-
-// IsSearchable reports whether a node can read its audit file at path. It cannot if that is a pipe or a terminal, such as /dev/stdout.
-func IsSearchable(path string) bool {
+// isSearchable reports whether a node can read its audit file at path. It cannot if that is a pipe or a terminal, such as /dev/stdout.
+func isSearchable(path string) bool {
 	info, err := os.Stat(path)
 	return path != "" && (err != nil || info.Mode().IsRegular())
 }

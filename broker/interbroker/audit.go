@@ -2,7 +2,9 @@ package interbroker
 
 import (
 	"crypto/tls"
+	"fmt"
 	"sync"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
@@ -69,6 +71,12 @@ func (n *Network) auditDenial(s *stream, op acl.Operation, reason error) {
 		Operation: op.Name(), Resource: acl.Cluster().String(), Reason: reason.Error()})
 }
 
+// AuditRemoval records that this node has removed a member from Raft. It never waits.
+func (n *Network) AuditRemoval(node int32) {
+	n.queueEvent(&audit.Event{Time: time.Now(), Kind: audit.Coverage, Outcome: audit.Observed,
+		Changes: []audit.Change{{Resource: fmt.Sprint(audit.RemovedMember, node), What: "removed"}}})
+}
+
 // maxReasonBytes limits the length of the reason in a queued audit event, because the reason may contain a name that the
 // peer has chosen.
 const maxReasonBytes = 1 << 10
@@ -80,6 +88,10 @@ func (n *Network) audit(s *stream, e *audit.Event) {
 	if len(e.Reason) > maxReasonBytes {
 		e.Reason = e.Reason[:maxReasonBytes] + "..."
 	}
+	n.queueEvent(e)
+}
+
+func (n *Network) queueEvent(e *audit.Event) {
 	select {
 	case n.events <- e:
 	default:

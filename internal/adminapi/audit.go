@@ -18,8 +18,15 @@ type AuditScan struct {
 	Until time.Time `json:"until,omitzero"`
 	// Texts has lists of texts. A line must contain one text of each list, unless its kind is coverage.
 	Texts [][][]byte `json:"texts,omitempty"`
+	// TextsInAnyCase are further texts that such a line must contain, with ASCII letters in either case.
+	TextsInAnyCase [][]byte `json:"textsInAnyCase,omitempty"`
 	// WithLaterCoverage means that Until does not apply to the kind coverage.
 	WithLaterCoverage bool `json:"withLaterCoverage,omitempty"`
+
+	// Controller is the dedicated controller whose log the broker reads in place of its own; nil for its own.
+	Controller *int32 `json:"controller,omitempty"`
+	// IsEstimate asks only for AuditPage.ScannedBytes of all pages together.
+	IsEstimate bool `json:"estimate,omitempty"`
 
 	From *AuditCursor `json:"from,omitempty"` // nil for the first page
 }
@@ -35,11 +42,11 @@ type AuditCursor struct {
 
 // AuditPage is the response to an [AuditScan]. Its lines are from one file.
 type AuditPage struct {
-	Lines       []byte       `json:"lines"`               // each with its line end
-	IsUnchained bool         `json:"unchained,omitempty"` // the file was written without a key
-	Oldest      *AuditOldest `json:"oldest,omitempty"`    // only in the first page, and only if the log has an entry
-	Next        *AuditCursor `json:"next,omitempty"`      // nil in the last page
-	BytesLeft   int64        `json:"bytesLeft"`
+	Lines        []byte       `json:"lines"`               // each with its line end
+	IsUnchained  bool         `json:"unchained,omitempty"` // the file was written without a key
+	Oldest       *AuditOldest `json:"oldest,omitempty"`    // only in the first page, and only if the log has an entry
+	Next         *AuditCursor `json:"next,omitempty"`      // nil in the last page
+	ScannedBytes int64        `json:"scannedBytes"`        // how much of the file was read for this page
 }
 
 // AuditOldest describes the oldest entry of an audit log.

@@ -39,7 +39,7 @@ func auditSearchCommand() *command {
 	return &command{
 		name: "search", args: "[FILE]...", maxArgs: -1, summary: "Print the audit entries that match all flags, in the order of time",
 		detail: `
-Without FILE it searches all brokers, which needs Describe and DescribeConfigs on the cluster, and Read on the topic
+Without FILE it searches all nodes, which needs Describe and DescribeConfigs on the cluster, and Read on the topic
 ` + adminapi.AuditTopic + `. A FILE is the audit log of a node, or a copy; its rotated files are read too.
 A connection that was in use in the period has an entry from up to an hour before it. If a node, a time or the topic is
 not covered, the command says so and exits with 4. It does not verify the entries. With -o json it prints one object per
@@ -142,11 +142,11 @@ func (s *auditSearch) print(e *env) error {
 			printLine(e.Stderr, "searching: %s left", ops.FormatSize(bytesLeft))
 		}
 	}
-	answer := s.printEntries
+	printResults := s.printEntries
 	if s.isSummary {
-		answer = s.printSummary
+		printResults = s.printSummary
 	}
-	result, err := answer(e)
+	result, err := printResults(e)
 	if err != nil {
 		return err
 	}

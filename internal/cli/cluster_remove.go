@@ -81,14 +81,16 @@ func planRemoval(s *ops.State, id int32, earlier []int32, deletions int) (remove
 }
 
 func clusterRemoveCommand() *command {
-	var execute bool
+	var execute, leavesAuditLog bool
 	var wait time.Duration
 	return &command{
 		name: "remove", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Remove brokers or controllers that have been drained and permanently stopped",
 		detail: "Without --execute it only shows what it would do. If a node's controller is still running, only its broker is\n" +
-			"unregistered, and the node remains a voter. On ZooKeeper, deletions of topics then no longer wait for the broker.",
+			"unregistered, and the node remains a voter. On ZooKeeper, deletions of topics then no longer wait for the broker.\n" +
+			"Searches of the cluster lose the node's audit log, so a cluster that keeps one also needs --leave-audit-log.",
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+			f.Bool(&leavesAuditLog, "leave-audit-log", 0, "confirm that you have copied the audit files of the nodes, or do not need them")
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for the nodes to stop")
 		},
 		run: func(e *env, args []string) error {
@@ -98,7 +100,7 @@ func clusterRemoveCommand() *command {
 				if err != nil {
 					return err
 				}
-				if err := e.removeNode(id, planned, execute, wait); err != nil {
+				if err := e.removeNode(id, planned, execute, leavesAuditLog, wait); err != nil {
 					return err
 				}
 				if !execute {
@@ -115,7 +117,7 @@ func clusterRemoveCommand() *command {
 
 // removeNode shows what has to be done to remove a node, and does it if execute is set. If the node is still running,
 // removeNode waits a limited time for it to stop.
-func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Duration) error {
+func (e *env) removeNode(id int32, earlier []int32, execute, leavesAuditLog bool, wait time.Duration) error {
 	var running error // set if the last attempt failed because the node was still running
 	err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 		s, err := a.Cluster().State(ctx)
@@ -133,7 +135,11 @@ func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Dura
 		if err == nil {
 			err = a.checkRemoval(ctx, &plan)
 		}
-		plan.LeavesAuditLog = err == nil && a.MayHaveAuditLog(ctx)
+		plan.LeavesAuditLog = err == nil && a.MayHaveAuditLog(ctx, s.Brokers)
+		if plan.LeavesAuditLog && execute && !leavesAuditLog {
+			err = &session.Failure{What: fmt.Sprintf("node %d was not removed", id), Why: "its audit log is only on its disk",
+				Advice: "Copy " + auditFiles + ", and then add --leave-audit-log. `barnabas audit search FILE` reads the copy."}
+		}
 		if err == nil && execute && deletions > 0 {
 			err = ops.UnregisterBroker(ctx, controller, id)
 		}
@@ -152,6 +158,8 @@ func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Dura
 	})
 	return cmp.Or(err, running)
 }
+
+const auditFiles = "its audit files (by default " + audit.DefaultName + "* in a data directory)"
 
 // errRuns is the reason why a node that has not been stopped cannot be removed.
 var errRuns = errors.New("it is running")
@@ -179,8 +187,11 @@ func (p *removePlan) writeTo(w io.Writer) error {
 		fmt.Fprintf(w, vote, p.Broker, ops.FormatCount(p.VotersLeft, "voter"), p.VotersLeft/2+1)
 	}
 	if p.LeavesAuditLog {
-		fmt.Fprintf(w, "the audit log of node %d is only on its disk: copy its audit files (by default %s* in a data directory) before you erase that\n",
-			p.Broker, audit.DefaultName)
+		advice := "copy " + auditFiles + ", and then add --leave-audit-log"
+		if p.Done {
+			advice = "keep " + auditFiles
+		}
+		fmt.Fprintf(w, "the audit log of node %d is only on its disk: %s\n", p.Broker, advice)
 	}
 	return nil
 }

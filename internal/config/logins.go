@@ -41,6 +41,9 @@ func (c *Config) OpenControllerListener() string {
 // takesLogins reports whether clients can log in at a listener of b. The controller listener counts only on a node without a broker,
 // where tools have no other.
 func (c *Config) takesLogins(b *Broker) bool {
+	if b.Metadata.NoBroker && b.Metadata.RequiresSecret() { // tools log in with the secret, and can then change ACLs
+		return true
+	}
 	return slices.ContainsFunc(b.Listeners, func(l Listener) bool {
 		return l.Controller == b.Metadata.NoBroker && (l.Protocol.SASL() || c.TakesCertificates(l))
 	})

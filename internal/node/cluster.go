@@ -39,6 +39,8 @@ type quorumLinks struct {
 	facts func() facts.Listener // describes the listener
 	tools *broker.ControllerTools
 
+	auditScanner atomic.Pointer[audit.Scanner] // set on a dedicated controller when its audit log is open
+
 	// These authenticate and authorize the nodes that connect to the listener. They are nil if the nodes use a cluster secret.
 	security *security.Manager
 	store    *deferredStore
@@ -179,6 +181,7 @@ func (n *Node) auditControllerListener(b *config.Broker, authorizer acl.Authoriz
 		n.earlyAudit.RecordStart(audit.EarlierRuns{AreNone: n.isNew})
 		n.recordStartChanges(n.earlyAudit)
 		n.stopAudit = n.cluster.network.Audit(n.earlyAudit)
+		n.cluster.auditScanner.Store(audit.NewScanner(n.earlyAudit, "", n.defaultAudit))
 	case c.LogFile != "":
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
@@ -187,6 +190,10 @@ func (n *Node) auditControllerListener(b *config.Broker, authorizer acl.Authoriz
 			running.Wait()
 		}
 		running.Go(func() { n.auditToFile(ctx, c, authorizer) })
+	default:
+		if err := audit.NoteUnauditedRun(n.auditDirs()); err != nil {
+			n.logger.Warn("cannot note that this run has no audit log", "err", err)
+		}
 	}
 }
 
@@ -194,7 +201,7 @@ func (n *Node) auditControllerListener(b *config.Broker, authorizer acl.Authoriz
 // a leader, and the start does not wait for that. Errors are not fatal, because the cluster needs its controller.
 func (n *Node) auditToFile(ctx context.Context, c config.Audit, authorizer acl.Authorizer) {
 	for {
-		file, err := audit.Open(ctx, c, n.NodeID(), n.store, n.logger)
+		file, err := audit.Open(ctx, c, n.NodeID(), n.auditDirs(), n.store, n.logger)
 		if err != nil {
 			n.logger.Error("cannot open barnabas.audit.log.file", "err", err)
 		}
@@ -203,6 +210,7 @@ func (n *Node) auditToFile(ctx context.Context, c config.Audit, authorizer acl.A
 			to.RecordStart(audit.EarlierRuns{AreNone: n.isNew})
 			n.recordStartChanges(to)
 			stop := n.cluster.network.Audit(to)
+			n.cluster.auditScanner.Store(audit.NewScanner(to, c.LogFile, nil))
 			stopTools := n.serveTools(authorizer, to)
 			<-ctx.Done()
 			stopTools()
@@ -286,6 +294,10 @@ func (c *quorumLinks) configure(o *raftstore.Options) {
 	o.Address = c.address
 	o.Voters = c.voters
 	o.Votes = c.votes
+	o.OnRemoval = c.network.AuditRemoval
+	o.ScanAudit = func(ctx context.Context, request []byte) ([]byte, error) {
+		return c.auditScanner.Load().ScanForBroker(ctx, request)
+	}
 	if c.door != nil {
 		o.OnMembers = func(isAlone bool) { c.door.hasOtherMembers.Store(!isAlone) }
 	}

@@ -5,21 +5,21 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// openDefaultAudit opens the default file of the audit log, if the node has one. The file is on the real disk, so a simulated node
-// has none.
+// openDefaultAudit opens the default file of the audit log, if the node has one.
 func (n *Node) openDefaultAudit(b *config.Broker) {
-	if !b.Audit.HasDefaultFile || n.opts.Env.IsSimulated() {
-		return
+	if dirs := n.auditDirs(); b.Audit.HasDefaultFile && len(dirs) > 0 {
+		n.defaultAudit = audit.OpenDefault(dirs, b.Audit, n.NodeID(), n.store, n.logger)
 	}
-	var online []string
+}
+
+// auditDirs returns the data directories that are online. Package audit uses the real disk, so a simulated node has none.
+func (n *Node) auditDirs() (online []string) {
 	for _, dir := range n.logs.Dirs() {
-		if dir.Err == nil {
+		if dir.Err == nil && !n.opts.Env.IsSimulated() {
 			online = append(online, dir.Path)
 		}
 	}
-	if len(online) > 0 {
-		n.defaultAudit = audit.OpenDefault(online, b.Audit, n.NodeID(), n.store, n.logger)
-	}
+	return online
 }
 
 // newEarlyAudit returns the log for the controller listener of a node whose operator has configured no sink. It is ready at once, so

@@ -246,6 +246,7 @@ const (
 	keyStatusProcedure procedureNumber = 105
 	nodeKeysProcedure  procedureNumber = 106
 	pingProcedure      procedureNumber = 107
+	scanAuditProcedure procedureNumber = 108
 )
 
 // rpcHandler handles a remote call. The parameter from is the name of the calling node. The input and the result are encoded
@@ -270,6 +271,7 @@ var procedures = func() map[procedureNumber]rpcHandler {
 	all := map[procedureNumber]rpcHandler{
 		joinProcedure: serveJoin, serveProcedure: serveWaitForVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove,
 		probeProcedure: serveProbe, keyStatusProcedure: serveKeyStatus, nodeKeysProcedure: serveNodeKeys, pingProcedure: servePing,
+		scanAuditProcedure: serveScanAudit,
 	}
 	for _, c := range allCommands {
 		number, p := c.procedure()

@@ -34,6 +34,7 @@ func messageTypes() map[string]reflect.Type {
 	add(keyStatusProcedure, nil, reflect.TypeFor[metadata.KeyStatus]())
 	add(nodeKeysProcedure, reflect.TypeFor[int64](), reflect.TypeFor[metadata.NodeKeys]())
 	add(pingProcedure, reflect.TypeFor[ping](), reflect.TypeFor[ping]())
+	add(scanAuditProcedure, reflect.TypeFor[[]byte](), reflect.TypeFor[[]byte]())
 	for _, c := range allCommands {
 		number, _ := c.procedure()
 		decide, _ := reflect.TypeOf(c).Elem().FieldByName("decide")

@@ -334,7 +334,16 @@ func (s *Store) removeOldIdentity(ctx context.Context, old raft.Server, r joinRe
 		return protocol.Errorf(protocol.ErrDuplicateBrokerRegistration, "Node id %d is taken by the node at %s.", node, hostPort)
 	}
 	s.opts.Logger.Warn("a node has rejoined with a different disk", "node", node, "address", r.Address)
-	return s.awaitConfigChange(s.raft.RemoveServer(old.ID, 0, configChangeTimeout))
+	return s.removeServer(old.ID)
+}
+
+// removeServer reports the removal first, because a change that times out may still take effect.
+func (s *Store) removeServer(id raft.ServerID) error {
+	if s.opts.OnRemoval != nil {
+		node, _ := parseServerID(id)
+		s.opts.OnRemoval(node)
+	}
+	return s.awaitConfigChange(s.raft.RemoveServer(id, 0, configChangeTimeout))
 }
 
 // removeNodeRequest asks the leader to remove a node from the cluster.
@@ -396,7 +405,7 @@ func (s *Store) removeNodeAsLeader(ctx context.Context, r removeNodeRequest) err
 		}
 		found = true
 		s.opts.Logger.Info("a node is permanently removed from the cluster", "node", node)
-		if err := s.awaitConfigChange(s.raft.RemoveServer(server.ID, 0, configChangeTimeout)); err != nil {
+		if err := s.removeServer(server.ID); err != nil {
 			return err
 		}
 	}

@@ -113,6 +113,11 @@ type Options struct {
 	// StartProblems returns [metadata.NodeKeys.StartProblems]. It may be nil.
 	StartProblems func(context.Context) []string
 
+	// ScanAudit serves [Store.ScanAuditOf] of other nodes. It may be nil.
+	ScanAudit func(ctx context.Context, request []byte) (page []byte, err error)
+	// OnRemoval is called on the leader when it removes a node from Raft, or a node's earlier disk. It must not block, and may be nil.
+	OnRemoval func(node int32)
+
 	Logger *slog.Logger // nil discards the output
 }
 

@@ -128,7 +128,8 @@ func (c Change) After(ctx context.Context, api *API, run Runner, out io.Writer) 
 	if err != nil || len(gone) == 0 {
 		return err
 	}
-	return run(out, slices.Concat([]string{"cluster", "remove"}, gone, []string{"--execute", "--wait", moveTimeout})...)
+	// The volume claims stay, and with them the audit logs. The command prints that they should be kept.
+	return run(out, slices.Concat([]string{"cluster", "remove"}, gone, []string{"--leave-audit-log", "--execute", "--wait", moveTimeout})...)
 }
 
 // checkKeptClaims rejects the start of a cluster without a broker that has a volume claim. No cluster runs yet, so that broker cannot

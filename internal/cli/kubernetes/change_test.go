@@ -136,8 +136,8 @@ func TestBrokersThatAreGoneAreRemoved(t *testing.T) {
 	}{
 		{},
 		{claims: "data-kafka-3 data-kafka-4", brokers: []int{0, 1, 2}},
-		{claims: "data-kafka-3 data-kafka-4", brokers: []int{0, 1, 2, 4, 5}, calls: "drain 4;remove 4;"},
-		{claims: "data-kafka-4", brokers: []int{0, 1, 2, 3, 4}, calls: "drain 3 4;remove 3 4;"},
+		{claims: "data-kafka-3 data-kafka-4", brokers: []int{0, 1, 2, 4, 5}, calls: "drain 4;remove 4 --leave-audit-log;"},
+		{claims: "data-kafka-4", brokers: []int{0, 1, 2, 3, 4}, calls: "drain 3 4;remove 3 4 --leave-audit-log;"},
 	} {
 		api := fakeAPI(t, func(w http.ResponseWriter, r *http.Request) {
 			if !strings.Contains(c.claims, path.Base(r.URL.Path)) {

@@ -87,7 +87,7 @@ func TestDrainedBrokerIsRemovedFromZooKeeper(t *testing.T) {
 		_, err := io.WriteString(out, `{"brokers": [{"id": 0}, {"id": 1}, {"id": 2}], "drained": [1, 3]}`)
 		return err
 	}
-	if err := (Change{Name: "kafka", Brokers: 3}).After(t.Context(), api, run, io.Discard); err != nil || calls.String() != "remove 3;" {
+	if err := (Change{Name: "kafka", Brokers: 3}).After(t.Context(), api, run, io.Discard); err != nil || calls.String() != "remove 3 --leave-audit-log;" {
 		t.Errorf("calls %q, error %v", calls.String(), err)
 	}
 }

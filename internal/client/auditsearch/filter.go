@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 )
 
 // Filter selects entries. An empty field matches every entry.
@@ -131,7 +133,7 @@ func (f *Filter) coversTopic(resource string) bool {
 	}
 }
 
-// mayMatchAccesses reports whether reads and writes of topics belong into the answer.
+// mayMatchAccesses reports whether reads and writes of topics belong into the result.
 func (f *Filter) mayMatchAccesses() bool {
 	isAmong := func(text string, choices ...string) bool {
 		return text == "" || slices.Contains(choices, strings.ToLower(text))
@@ -140,11 +142,28 @@ func (f *Filter) mayMatchAccesses() bool {
 		isAmong(f.API, "produce", "fetch", "sharefetch") && isAmong(f.Operation, "read", "write")
 }
 
+// mayMatchControllers reports whether an entry of a dedicated controller can match. Such a node records the logins and denials at its
+// listener, and the changes that tools make there.
+func (f *Filter) mayMatchControllers() bool { return f.Kind != audit.Access }
+
 // mayMatchSpans reports whether the first entry of an [audit.Span] can match.
 func (f *Filter) mayMatchSpans() bool {
 	mayMatchLogins := cmp.Or(f.Kind, audit.Authentication) == audit.Authentication && f.Topic+f.API+f.Operation == "" &&
 		(f.Outcome == "" || f.Outcome == audit.Succeeded || f.Outcome == audit.Continued)
 	return mayMatchLogins || f.mayMatchAccesses()
+}
+
+// scan returns the request for all lines that may match, without the times.
+func (f *Filter) scan() adminapi.AuditScan {
+	req := adminapi.AuditScan{Texts: f.texts()}
+	for _, field := range [][2]string{{`"api":"`, f.API}, {`"operation":"`, f.Operation}, {"", serialDigits(f.Serial)}} {
+		// Other characters may be escaped in a line, or have their other case outside ASCII.
+		isPlain := !strings.ContainsFunc(field[1], func(c rune) bool { return c > unicode.MaxASCII || !unicode.In(c, unicode.Letter, unicode.Digit) })
+		if field[1] != "" && isPlain {
+			req.TextsInAnyCase = append(req.TextsInAnyCase, []byte(field[0]+field[1]))
+		}
+	}
+	return req
 }
 
 // texts returns the value for adminapi.AuditScan.Texts. Each line that matches has these texts, and so has the second entry of its span.

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
-	"github.com/barnabas-broker/barnabas/internal/adminapi"
 )
 
 func TestFilter(t *testing.T) {
@@ -48,6 +47,11 @@ func TestFilter(t *testing.T) {
 		{carl, change("", "Quota:user=carla", ""), false},
 		{carl, change("Apply", "user carl (SCRAM-SHA-512)", ""), true},
 
+		{Filter{API: "deletetopics"}, change("DeleteTopics", "Topic:t", ""), true},
+		{Filter{API: "a<b"}, change("A<B", "Topic:t", ""), true},
+		{Filter{Operation: "READ"}, audit.Event{Operation: "Read"}, true},
+		{Filter{Serial: "00:0a:1f"}, audit.Event{Serial: "0A1F"}, true},
+
 		{payments, grant("TOPIC:PREFIXED:pay", "User:a"), true},
 		{payments, grant("TOPIC:LITERAL:*", "User:a"), true},
 		{payments, grant("TOPIC:LITERAL:pay", "User:a"), false},
@@ -58,7 +62,7 @@ func TestFilter(t *testing.T) {
 		{payments, change("Apply", "ACL Allow User:a Read on prefixed topic pay", ""), true},
 	} {
 		line, _ := json.Marshal(tt.event)
-		isSelected := audit.NewSelector(&adminapi.AuditScan{Texts: tt.filter.texts()})(line)
+		isSelected := audit.NewSelector(new(tt.filter.scan()))(line)
 		if got := tt.filter.matches(&tt.event); got != tt.want || (tt.want && !isSelected) {
 			t.Errorf("%+v matches %s: %t; a node selects it: %t", tt.filter, line, got, isSelected)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 )
 
-// Gap is a part of the period for which the answer may be incomplete.
+// Gap is a part of the period for which the result may be incomplete.
 type Gap struct {
 	Subject  string    // a node, a file or a topic
 	From, To time.Time // zero for no bound
@@ -38,6 +38,7 @@ type evidence struct {
 	upgraded    time.Time             // the last start after a run that has recorded no spans
 	lacksSpans  bool                  // an access before the period has no span, and no start has followed it
 	left        map[int32][]time.Time // when brokers have stopped or were removed, from the start of the period on
+	removed     map[int32][]time.Time // when nodes, or earlier disks of them, were removed from Raft, from the start of the period on
 	transitions []transition
 	hasAccess   bool // the topic was audited at some time
 }
@@ -77,11 +78,17 @@ func (v *evidence) noteChange(f *Filter, at time.Time, c audit.Change) {
 		before, after, _ := strings.Cut(c.What, audit.StateSeparator)
 		v.transitions = append(v.transitions, transition{at, before, after})
 	}
-	if id, err := strconv.ParseInt(strings.TrimPrefix(c.Resource, "Broker:"), 10, 32); err == nil && !at.Before(f.Since) {
-		if v.left == nil {
-			v.left = map[int32][]time.Time{}
+	noteNode := func(prefix string, times *map[int32][]time.Time) {
+		if id, err := strconv.ParseInt(strings.TrimPrefix(c.Resource, prefix), 10, 32); err == nil && !at.Before(f.Since) {
+			if *times == nil {
+				*times = map[int32][]time.Time{}
+			}
+			(*times)[int32(id)] = append((*times)[int32(id)], at)
 		}
-		v.left[int32(id)] = append(v.left[int32(id)], at)
+	}
+	noteNode("Broker:", &v.left)
+	if f.mayMatchControllers() {
+		noteNode(audit.RemovedMember, &v.removed)
 	}
 }
 
@@ -89,20 +96,28 @@ func nodeName(id int32) string { return fmt.Sprint("node ", id) }
 
 // gaps returns the gaps of a search whose readers have finished, cut to its period.
 func (s *Search) gaps(readers []*reader) (gaps []Gap) {
-	left := map[int32][]time.Time{}
+	left, removed := map[int32][]time.Time{}, map[int32][]time.Time{}
 	for _, r := range readers {
+		if r.isFile() { // a user who names files does not expect the other nodes
+			continue
+		}
 		for id, times := range r.left {
-			if !r.isFile() { // whoever names files does not expect the other nodes
-				left[id] = append(left[id], times...)
-			}
+			left[id] = append(left[id], times...)
+		}
+		for id, times := range r.removed {
+			removed[id] = append(removed[id], times...)
 		}
 	}
 	for _, r := range readers {
-		for _, g := range s.gapsOfLog(r, left[r.Node]) {
+		for _, g := range s.gapsOfLog(r, left[r.Node], removed[r.Node]) {
 			g.Subject = r.Name
 			gaps = append(gaps, g)
 		}
 		delete(left, r.Node)
+		delete(removed, r.Node)
+	}
+	for id, times := range removed {
+		left[id] = append(left[id], times...)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Unreached)) {
 		gaps = append(gaps, Gap{Subject: nodeName(id), Reason: s.Unreached[id]})
@@ -111,10 +126,8 @@ func (s *Search) gaps(readers []*reader) (gaps []Gap) {
 	for _, id := range slices.Sorted(maps.Keys(left)) {
 		gaps = append(gaps, Gap{Subject: nodeName(id), To: slices.MaxFunc(left[id], time.Time.Compare), Reason: "it has left the cluster; search its files"})
 	}
-	for _, id := range s.Controllers {
-		if s.Kind != audit.Access {
-			gaps = append(gaps, Gap{Subject: nodeName(id), Reason: "it is only a controller; search its file for what tools have done there"})
-		}
+	if s.QuorumErr != nil && s.mayMatchControllers() {
+		gaps = append(gaps, Gap{Subject: "dedicated controllers, if there are any", Reason: s.QuorumErr.Error()})
 	}
 	if s.Topic != "" && s.mayMatchAccesses() {
 		gaps = append(gaps, s.gapsOfTopic(readers)...)
@@ -122,8 +135,9 @@ func (s *Search) gaps(readers []*reader) (gaps []Gap) {
 	return s.cutToPeriod(gaps)
 }
 
-// gapsOfLog returns the gaps of one log. left has the times at which other nodes saw its node leave.
-func (s *Search) gapsOfLog(r *reader, left []time.Time) []Gap {
+// gapsOfLog returns the gaps of one log. left has the times at which other nodes saw its node leave, and removed those at which
+// they removed it from Raft.
+func (s *Search) gapsOfLog(r *reader, left, removed []time.Time) []Gap {
 	if r.err != nil {
 		return []Gap{{Reason: r.err.Error()}}
 	}
@@ -134,10 +148,14 @@ func (s *Search) gapsOfLog(r *reader, left []time.Time) []Gap {
 	case r.oldest == nil:
 		return append(gaps, Gap{Reason: "its log is empty"})
 	case r.oldest.IsFounding:
+		const otherDisk = "it had other data directories"
 		if left = slices.DeleteFunc(slices.Clone(left), r.oldest.Time.Before); len(left) > 0 {
-			gaps = append(gaps, Gap{To: slices.MaxFunc(left, time.Time.Compare), Reason: "it had other data directories"})
+			gaps = append(gaps, Gap{To: slices.MaxFunc(left, time.Time.Compare), Reason: otherDisk})
+		} else if slices.ContainsFunc(removed, r.oldest.Time.Add(lateness).After) {
+			// The leader removes the old disk while the node starts on the new one, so either entry may be the earlier.
+			gaps = append(gaps, Gap{To: r.oldest.Time, Reason: otherDisk})
 		}
-	case r.oldest.IsStart || !s.mayMatchSpans():
+	case r.oldest.IsStart || !r.mayMatchSpans():
 		gaps = append(gaps, Gap{To: r.oldest.Time, Reason: "its log begins then"})
 	default: // the deleted files may have the first entries of spans that reach beyond them
 		gaps = append(gaps, Gap{To: r.oldest.Time.Add(audit.MaxSpan), Reason: "its log begins an hour before that time, and may lack older connections"})

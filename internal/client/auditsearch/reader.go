@@ -18,6 +18,8 @@ const (
 	lateness = time.Minute
 	// maxHeldBytes bounds the lines that a reader holds back to put them in order.
 	maxHeldBytes = 8 << 20
+	// unknownBytes is reader.bytesLeft until the source has said how much there is to read.
+	unknownBytes = -1
 )
 
 // reader reads one source in a goroutine of its own. Other goroutines may use the fields after bytesLeft when batches is closed.
@@ -41,6 +43,7 @@ type batch struct{ entries []*Entry }
 func (r *reader) run(ctx context.Context) {
 	defer close(r.batches)
 	r.err = r.read(ctx)
+	r.bytesLeft.Store(0)
 	r.send(ctx, r.held)
 }
 
@@ -48,20 +51,21 @@ func (r *reader) read(ctx context.Context) error {
 	f := &r.search.Filter
 	// The unwritten entries are read first. A span that ends in between is then seen twice, instead of never.
 	unwritten, err := r.readUnwritten(ctx)
-	if err == nil && !f.Since.IsZero() && f.mayMatchSpans() {
-		err = r.holdEarlierSpans(ctx, unwritten)
-	}
 	if err != nil {
 		return err
 	}
-	req := adminapi.AuditScan{Since: f.Since, Until: f.Until, Texts: f.texts(), WithLaterCoverage: true}
-	if r.isFile() { // no node says which topics are audited now, so the earlier entries must show it
-		req.Since = time.Time{}
+	req := r.periodScan()
+	scans := []adminapi.AuditScan{req}
+	hasEarlierSpans := !f.Since.IsZero() && r.mayMatchSpans()
+	if hasEarlierSpans {
+		scans = append(scans, r.earlierSpansScan())
 	}
-	if !f.Until.IsZero() {
-		req.Until = f.Until.Add(lateness)
-		if r.search.withEnds {
-			req.Until = req.Until.Add(audit.MaxSpan)
+	if err := r.estimate(ctx, scans); err != nil {
+		return err
+	}
+	if hasEarlierSpans {
+		if err := r.holdEarlierSpans(ctx, unwritten); err != nil {
+			return err
 		}
 	}
 	r.unreadable = 0
@@ -80,6 +84,46 @@ func (r *reader) read(ctx context.Context) error {
 	return err
 }
 
+func (r *reader) mayMatchSpans() bool { return r.search.mayMatchSpans() && !r.IsController }
+
+// periodScan returns the request for the entries of the period, and for those that show its gaps.
+func (r *reader) periodScan() adminapi.AuditScan {
+	req := r.search.scan()
+	req.WithLaterCoverage = true
+	if !r.isFile() { // for a file, no node says which topics are audited now, so the earlier entries must show it
+		req.Since = r.search.Since
+	}
+	if until := r.search.Until; !until.IsZero() {
+		req.Until = until.Add(lateness)
+		if r.search.withEnds {
+			req.Until = req.Until.Add(audit.MaxSpan)
+		}
+	}
+	return req
+}
+
+// earlierSpansScan returns the request for both entries of the spans that were open when the period began.
+func (r *reader) earlierSpansScan() adminapi.AuditScan {
+	req := r.search.scan()
+	req.Since, req.Until = r.search.Since.Add(-audit.MaxSpan), r.search.Since.Add(audit.MaxSpan+lateness)
+	return req
+}
+
+// estimate sets r.bytesLeft to what the scans will read together.
+func (r *reader) estimate(ctx context.Context, scans []adminapi.AuditScan) error {
+	total := int64(0)
+	for _, req := range scans {
+		req.IsEstimate = true
+		page, err := r.Scan(ctx, req)
+		if err != nil {
+			return err
+		}
+		total += page.ScannedBytes
+	}
+	r.bytesLeft.Store(total)
+	return nil
+}
+
 func (r *reader) isWantedEnd(e *Entry) bool {
 	f := &r.search.Filter
 	return r.search.withEnds && e.Outcome == audit.Ended && e.Kind == f.Kind && f.matchesNames(&e.Event) &&
@@ -90,7 +134,7 @@ func (r *reader) readUnwritten(ctx context.Context) (entries []*Entry, _ error) 
 	if r.isFile() {
 		return nil, nil
 	}
-	list, err := r.Unwritten(ctx, adminapi.AuditScan{Texts: r.search.texts()})
+	list, err := r.Unwritten(ctx, r.search.scan())
 	for _, u := range list {
 		if e := parse(u.Line); e != nil {
 			entries = append(entries, e)
@@ -126,8 +170,7 @@ func (r *reader) holdEarlierSpans(ctx context.Context, unwritten []*Entry) error
 			open[keyOf(e, e.Time)] = e
 		}
 	}
-	req := adminapi.AuditScan{Since: f.Since.Add(-audit.MaxSpan), Until: f.Since.Add(audit.MaxSpan + lateness), Texts: f.texts()}
-	err := r.scan(ctx, req, visit, false)
+	err := r.scan(ctx, r.earlierSpansScan(), visit, false)
 	for _, e := range unwritten {
 		visit(e)
 	}
@@ -158,7 +201,7 @@ func (r *reader) scan(ctx context.Context, req adminapi.AuditScan, visit func(*E
 			}
 			visit(e)
 		}
-		r.bytesLeft.Store(page.BytesLeft)
+		r.bytesLeft.Store(max(0, r.bytesLeft.Load()-page.ScannedBytes)) // the log may have grown since the estimate
 		var due []*Entry
 		if isMain {
 			due = r.takeDue()

@@ -1,5 +1,5 @@
 // Package auditsearch searches the audit logs of a cluster's nodes, or files of them. A node only selects lines by time and text; see
-// [audit.Scan]. This package applies the exact filter, merges the logs by time, and finds the [Gap]s of the answer.
+// [audit.Scan]. This package applies the exact filter, merges the logs by time, and finds the [Gap]s of the result.
 //
 // Its memory does not grow with the logs. It holds a few pages of each, and the spans that were open when the period began.
 package auditsearch
@@ -25,30 +25,32 @@ type Entry struct {
 type Source struct {
 	Name string // such as "node 1", or the path of a file
 	Node int32  // used only if Unwritten is set
-	Scan func(context.Context, adminapi.AuditScan) (adminapi.AuditPage, error)
+	// IsController is true for a dedicated controller. It serves no topics, and records no spans.
+	IsController bool
+	Scan         func(context.Context, adminapi.AuditScan) (adminapi.AuditPage, error)
 	// Unwritten returns the entries that a running node still holds in memory. It is nil for a file.
 	Unwritten func(context.Context, adminapi.AuditScan) ([]adminapi.UnwrittenAudit, error)
 }
 
 func (s *Source) isFile() bool { return s.Unwritten == nil }
 
-// Search is a question, and the logs that may answer it.
+// Search is a filter, and the logs to which it is applied.
 type Search struct {
 	Filter
 	Sources []Source
 	// Unreached has the reason for each node of the cluster that is no source.
 	Unreached map[int32]string
-	// Controllers are the nodes without a broker. They serve no search, and have no reads and writes of topics.
-	Controllers []int32
+	// QuorumErr says why the dedicated controllers are not known, or is nil.
+	QuorumErr error
 	// TopicState is the present state of Filter.Topic, such as audit.TopicAudited. It is empty if that is not known.
 	TopicState string
-	// Progress is called after each page, in the goroutine of Run. It may be nil.
+	// Progress is called after each page, in the goroutine of Run, with a figure that never rises. It may be nil.
 	Progress func(bytesLeft int64)
 
 	withEnds bool // the second entries of the spans in the period are results too
 }
 
-// Result says how complete an answer is.
+// Result says how complete the found entries are.
 type Result struct {
 	Gaps       []Gap
 	Unreadable map[string]int64 // how many lines are not entries, by the name of the source
@@ -61,10 +63,15 @@ func (s *Search) Run(ctx context.Context, visit func(*Entry) error) (Result, err
 	defer reading.Wait()
 	readCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	readers := make([]*reader, len(s.Sources))
-	for i, source := range s.Sources {
-		readers[i] = &reader{Source: source, search: s, batches: make(chan batch, 1)}
-		reading.Go(func() { readers[i].run(readCtx) })
+	var readers []*reader
+	for _, source := range s.Sources {
+		if source.IsController && !s.mayMatchControllers() {
+			continue
+		}
+		r := &reader{Source: source, search: s, batches: make(chan batch, 1)}
+		r.bytesLeft.Store(unknownBytes)
+		readers = append(readers, r)
+		reading.Go(func() { r.run(readCtx) })
 	}
 	if err := s.merge(readers, visit); err != nil {
 		return Result{}, err
@@ -110,7 +117,11 @@ func (s *Search) merge(readers []*reader, visit func(*Entry) error) error {
 func (s *Search) reportProgress(readers []*reader) {
 	left := int64(0)
 	for _, r := range readers {
-		left += r.bytesLeft.Load()
+		own := r.bytesLeft.Load()
+		if own == unknownBytes { // the sum would rise later
+			return
+		}
+		left += own
 	}
 	if s.Progress != nil {
 		s.Progress(left)

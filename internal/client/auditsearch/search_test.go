@@ -1,6 +1,7 @@
 package auditsearch
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -45,7 +46,7 @@ func TestSearchAgreesWithRandomReads(t *testing.T) {
 		var paths []string
 		for id := range int32(2) {
 			paths = append(paths, filepath.Join(t.TempDir(), "audit.log"))
-			sink, err := audit.Open(t.Context(), config.Audit{LogFile: paths[id]}, id, nil, slog.New(slog.DiscardHandler))
+			sink, err := audit.Open(t.Context(), config.Audit{LogFile: paths[id]}, id, nil, nil, slog.New(slog.DiscardHandler))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -191,4 +192,31 @@ type earlierVersion struct{}
 
 func (earlierVersion) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
 	return &protocol.AdminResponse{ErrorCode: int16(protocol.ErrUnsupportedEndpointType)}, nil
+}
+
+func TestProgressOnlyFalls(t *testing.T) {
+	began := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	s := Search{Filter: Filter{Since: began.Add(time.Hour)}, TopicState: audit.TopicAudited}
+	for id := range int32(2) {
+		var text []byte
+		for minute := range 240 {
+			line, _ := json.Marshal(audit.Event{Time: began.Add(time.Duration(minute) * time.Minute), Kind: audit.Authorization,
+				Reason: strings.Repeat("x", adminapi.PageBytes/50)})
+			text = append(append(text, line...), '\n')
+		}
+		path := filepath.Join(t.TempDir(), "audit.log")
+		if err := os.WriteFile(path, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		addNode(&s, id, path, nil)
+	}
+	var left []int64
+	s.Progress = func(bytesLeft int64) { left = append(left, bytesLeft) }
+	if _, err := s.Run(t.Context(), func(*Entry) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	left = slices.Compact(left)
+	if len(left) < 2 || left[len(left)-1] != 0 || !slices.IsSortedFunc(left, func(a, b int64) int { return cmp.Compare(b, a) }) {
+		t.Errorf("the bytes that are left: %v", left)
+	}
 }

@@ -20,7 +20,8 @@ func (s *Search) AddFile(name, path string) {
 	}})
 }
 
-// AddCluster adds all nodes of a cluster. Each later request has the given timeout. It fails if the caller may not search.
+// AddCluster adds all nodes of a cluster. Each later request has the given timeout, and the whole search has none.
+// It fails if the caller may not search.
 func (s *Search) AddCluster(ctx context.Context, a *ops.Admin, timeout time.Duration) error {
 	nodes, err := a.Nodes(ctx)
 	if err != nil {
@@ -30,7 +31,7 @@ func (s *Search) AddCluster(ctx context.Context, a *ops.Admin, timeout time.Dura
 	if IsDenial(err) {
 		return err
 	}
-	s.Controllers, s.Unreached = nodes.OnlyControllers, map[int32]string{}
+	s.Unreached = map[int32]string{}
 	for _, b := range nodes.Brokers {
 		if !b.Live {
 			s.Unreached[b.ID] = "it is down"
@@ -40,7 +41,11 @@ func (s *Search) AddCluster(ctx context.Context, a *ops.Admin, timeout time.Dura
 		if err != nil {
 			return err
 		}
-		s.Sources = append(s.Sources, nodeSource(b.ID, timed{broker, timeout}))
+		s.Sources = append(s.Sources, nodeSource(b.ID, ops.Timed(broker, timeout)))
+	}
+	s.QuorumErr = nodes.QuorumErr
+	for _, id := range slices.Concat(nodes.OnlyControllers, nodes.OnlyObservers) {
+		s.Sources = append(s.Sources, controllerSource(id, ops.Timed(nodes.Newest.AsClient(), timeout)))
 	}
 	return s.addForgottenBrokers(ctx, nodes)
 }
@@ -84,15 +89,18 @@ func nodeSource(id int32, broker kmsg.Requestor) Source {
 		}}
 }
 
-// timed limits each request, because a whole search may take any time.
-type timed struct {
-	broker  kmsg.Requestor
-	timeout time.Duration
-}
-
-// Request implements kmsg.Requestor.
-func (t timed) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, t.timeout)
-	defer cancel()
-	return t.broker.Request(ctx, req)
+// controllerSource returns the log of a dedicated controller, which a broker reads.
+func controllerSource(id int32, broker kmsg.Requestor) Source {
+	return Source{Name: nodeName(id), Node: id, IsController: true,
+		Scan: func(ctx context.Context, req adminapi.AuditScan) (adminapi.AuditPage, error) {
+			req.Controller = &id
+			page, err := adminapi.ScanAudit.Call(ctx, broker, req)
+			if errors.Is(err, adminapi.ErrNotSupported) || errors.Is(err, kerr.UnsupportedVersion) {
+				err = errors.New("it or the broker that was asked runs Apache Kafka or an earlier version; search its files")
+			}
+			return page, err
+		},
+		Unwritten: func(context.Context, adminapi.AuditScan) ([]adminapi.UnwrittenAudit, error) {
+			return nil, nil // its first page has them
+		}}
 }

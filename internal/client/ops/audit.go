@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -16,11 +17,23 @@ func (a *Admin) AuditHead(ctx context.Context, node int32) (string, error) {
 	return values[key], err
 }
 
-// MayHaveAuditLog reports whether the brokers keep an audit log. It returns true if a broker of Barnabas does not say.
-func (a *Admin) MayHaveAuditLog(ctx context.Context) bool {
-	b, err := adminapi.SecurityFacts.Call(ctx, a.AsClient(), adminapi.None{})
-	if err != nil {
-		return !errors.Is(err, adminapi.ErrNotSupported)
+// MayHaveAuditLog reports whether the brokers keep an audit log, as the first one of Barnabas that responds says. It returns true
+// if all of them fail, as for a user who may not ask.
+func (a *Admin) MayHaveAuditLog(ctx context.Context, brokers []Broker) bool {
+	hasFailed := false
+	for _, b := range brokers {
+		if !b.Live {
+			continue
+		}
+		var found *facts.Broker
+		broker, err := a.cluster.At(b.Address)
+		if err == nil {
+			found, err = adminapi.SecurityFacts.Call(ctx, broker, adminapi.None{})
+		}
+		if err == nil && found != nil {
+			return found.AuditLog
+		}
+		hasFailed = hasFailed || !errors.Is(err, adminapi.ErrNotSupported)
 	}
-	return b != nil && b.AuditLog
+	return hasFailed
 }

@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,6 +14,7 @@ import (
 type Nodes struct {
 	Brokers         []Broker
 	OnlyControllers []int32 // the voters that are not brokers
+	OnlyObservers   []int32 // the nodes that copy the metadata, and neither vote nor are brokers
 	QuorumErr       error   // why OnlyControllers is not known, or nil
 	Newest          *Admin  // see [Admin.Newest]
 }
@@ -27,11 +29,13 @@ func (a *Admin) Nodes(ctx context.Context) (*Nodes, error) {
 		return nil, err
 	}
 	if quorum != nil {
+		isBroker := func(id int32) bool { return slices.ContainsFunc(n.Brokers, func(b Broker) bool { return b.ID == id }) }
 		for _, v := range quorum.Voters {
-			if !slices.ContainsFunc(n.Brokers, func(b Broker) bool { return b.ID == v.ID }) {
+			if !isBroker(v.ID) {
 				n.OnlyControllers = append(n.OnlyControllers, v.ID)
 			}
 		}
+		n.OnlyObservers = slices.DeleteFunc(slices.Sorted(maps.Keys(quorum.Observers)), isBroker)
 	}
 	return n, nil
 }

@@ -1,11 +1,13 @@
 package integration
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,11 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // loginCluster is brokers with logins and ACLs, and with no setting for the audit log. Each password is the name of its user.
@@ -31,6 +35,15 @@ type loginCluster struct {
 
 // startLoginCluster starts the nodes 1 to count. zooKeeper may be empty.
 func startLoginCluster(t *testing.T, count int, zooKeeper string, more ...string) *loginCluster {
+	c := newLoginCluster(t, count, zooKeeper, more...)
+	for id := range count {
+		c.start(id + 1)
+	}
+	c.await(fmt.Sprintf(`(?m)^ *%d `, count), "cluster brokers")
+	return c
+}
+
+func newLoginCluster(t *testing.T, count int, zooKeeper string, more ...string) *loginCluster {
 	c := &loginCluster{t: t, nodes: make([]*node.Node, count), settings: append([]string{
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "sasl.mechanism.inter.broker.protocol=PLAIN", "inter.broker.listener.name=SASL_PLAINTEXT",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config=" + plainModule + ` required username="admin" password="admin" user_admin="admin";`,
@@ -54,10 +67,6 @@ func startLoginCluster(t *testing.T, count int, zooKeeper string, more ...string
 			c.stop(id)
 		}
 	})
-	for id := range count {
-		c.start(id + 1)
-	}
-	c.await(fmt.Sprintf(`(?m)^ *%d `, count), "cluster brokers")
 	return c
 }
 
@@ -70,7 +79,12 @@ func (c *loginCluster) start(id int, more ...string) {
 	} else if c.voter != "" {
 		own = append(own, "process.roles=broker")
 	}
-	loaded, err := config.Load(config.Options{SecureListeners: true, Overrides: append(append(own, c.settings...), more...)})
+	c.open(id, slices.Concat(own, c.settings, more))
+}
+
+func (c *loginCluster) open(id int, settings []string) {
+	c.t.Helper()
+	loaded, err := config.Load(config.Options{SecureListeners: true, Overrides: settings})
 	if err == nil {
 		c.nodes[id-1], err = node.Open(c.t.Context(), node.Options{Config: loaded, NoSync: true})
 	}
@@ -221,4 +235,49 @@ func TestBrokerServesWithoutItsDefaultAuditFile(t *testing.T) {
 	c.want(0, "topic create payments -c barnabas.audit.access=true")
 	c.want(0, "produce payments one")
 	c.want(4, "audit search --since -1h", "not searched: node 1")
+}
+
+func TestRolledBackAuditLogIsAGap(t *testing.T) {
+	t.Parallel()
+	// The chain's head is in the metadata, so it shows the loss also if the mark in the data directory is as old as the log.
+	for name, restored := range map[string][]string{"plain": {audit.DefaultName}, "chained": {audit.DefaultName, ".barnabas-audit-end"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var settings []string
+			if key := filepath.Join(t.TempDir(), "audit.key"); name == "chained" {
+				orPanic(keys.CreateFile(key))
+				settings = append(settings, "barnabas.audit.key.file="+key)
+			}
+			c := startLoginCluster(t, 1, "", settings...)
+			c.want(0, "topic create before")
+			c.await("Topic:before", "audit search --api CreateTopics")
+			c.stop(1)
+			copies := map[string][]byte{}
+			for _, file := range restored {
+				copies[file], _ = os.ReadFile(filepath.Join(c.dirs[0], file))
+			}
+			c.start(1)
+			c.want(0, "topic create lost")
+			c.await("Topic:lost", "audit search --api CreateTopics")
+			c.want(0, "audit search --api CreateTopics")
+			if name == "chained" { // a stop waits only briefly for its head
+				last := bytes.Count(copies[audit.DefaultName], []byte("\n"))
+				c.stop(1)
+				c.start(1)
+				testkit.Eventually(t, "a head after the copy", func() bool {
+					head, _ := audit.ParseHead(c.nodes[0].Store().Image().Config(metadata.BrokerResource, "")[metadata.AuditHeadKey(1)])
+					return head.Last > int64(last)
+				})
+			}
+			c.stop(1)
+			for file, content := range copies {
+				if err := os.WriteFile(filepath.Join(c.dirs[0], file), content, 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.start(1)
+			c.await("not searched: node 1 from .* until .*: its log has lost its end", "audit search --api CreateTopics")
+			c.want(4, "audit search --api CreateTopics", "Topic:before", "!Topic:lost")
+		})
+	}
 }
