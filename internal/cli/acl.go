@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -38,18 +37,21 @@ func newACLRow(b *acl.Binding) aclRow {
 		Principal: b.Principal, Permission: b.Permission.Name(), Operation: b.Operation.Name(), Host: b.Host}
 }
 
-func (e *env) showACLs(list []acl.Binding) error {
+func newACLRows(list []acl.Binding) []aclRow {
 	rows := []aclRow{}
 	for i := range list {
 		rows = append(rows, newACLRow(&list[i]))
 	}
-	return e.show(rows, func(w io.Writer) error {
-		t := newTable("RESOURCE", "NAME", "PATTERN", "PRINCIPAL", "PERMISSION", "OPERATION", "HOST")
-		for _, r := range rows {
-			t.addRow(r.ResourceType, r.ResourceName, r.PatternType, r.Principal, r.Permission, r.Operation, r.Host)
-		}
-		return t.writeTo(w)
-	})
+	return rows
+}
+
+func (e *env) showACLs(list []acl.Binding) error {
+	rows := newACLRows(list)
+	t := newTable("RESOURCE", "NAME", "PATTERN", "PRINCIPAL", "PERMISSION", "OPERATION", "HOST")
+	for _, r := range rows {
+		t.addRow(r.ResourceType, r.ResourceName, r.PatternType, r.Principal, r.Permission, r.Operation, r.Host)
+	}
+	return e.show(rows, t.writeTo)
 }
 
 func aclListCommand() *command {

@@ -245,7 +245,7 @@ func (e *env) showExplanation(x acl.Explanation, otherHosts, notes []string) err
 		out.Considered = append(out.Considered,
 			consideredACL{aclRow: newACLRow(c.Binding), Decides: x.Decision.Binding != nil && *c.Binding == *x.Decision.Binding, WhyNot: c.Why, Through: c.Through})
 	}
-	return e.show(out, func(w io.Writer) error {
+	return e.show(out, func(w io.Writer) {
 		verdict, from := "is DENIED", ""
 		if out.Allowed {
 			verdict = "is allowed"
@@ -256,7 +256,7 @@ func (e *env) showExplanation(x acl.Explanation, otherHosts, notes []string) err
 		if out.Host != "" {
 			from = " from " + out.Host
 		}
-		_, err := fmt.Fprintf(w, "%s %s on %s%s %s: %s.\n", session.EscapeControls(out.Principal), out.Operation,
+		fmt.Fprintf(w, "%s %s on %s%s %s: %s.\n", session.EscapeControls(out.Principal), out.Operation,
 			session.EscapeControls(ops.FormatACLResource(x.Action.Resource.Type, x.Action.Resource.Name)), from, verdict, out.Why)
 		for _, c := range x.ACLs {
 			mark, why := "  ", ""
@@ -274,6 +274,5 @@ func (e *env) showExplanation(x acl.Explanation, otherHosts, notes []string) err
 		for _, n := range out.Notes {
 			fmt.Fprintln(w, "Note: "+n)
 		}
-		return err
 	})
 }

@@ -55,13 +55,7 @@ which broker it is. The ACLs come from that broker, and need Describe and Descri
 						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &b.Binding, Text: "has not decided any request since the broker started"})
 					}
 				}
-				if err := e.showFindings(found); err != nil {
-					return err
-				}
-				if len(found) > 0 {
-					return session.ErrFound
-				}
-				return nil
+				return e.showFindings(found)
 			})
 		},
 	}
@@ -111,23 +105,19 @@ func (e *env) showFindings(found []acl.Finding) error {
 		}
 		list = append(list, out)
 	}
-	return e.show(list, func(w io.Writer) error {
+	return e.showVerdict(list, func(w io.Writer) {
 		if len(found) == 0 {
-			_, err := fmt.Fprintln(w, "nothing found")
-			return err
+			fmt.Fprintln(w, "nothing found")
 		}
 		for _, f := range found {
 			text := f.Text
 			if f.Other != nil {
 				text += ": " + ops.FormatACL(f.Other)
 			}
-			if _, err := fmt.Fprintf(w, "%-10s %s\n           %s\n",
-				f.Kind, session.EscapeControls(ops.FormatACL(f.Binding)), session.EscapeControls(text)); err != nil {
-				return err
-			}
+			fmt.Fprintf(w, "%-10s %s\n           %s\n",
+				f.Kind, session.EscapeControls(ops.FormatACL(f.Binding)), session.EscapeControls(text))
 		}
-		return nil
-	})
+	}, len(found) > 0)
 }
 
 // unusedACLs returns the ACLs that a broker has not used since it started. The administration port of that broker has no login,

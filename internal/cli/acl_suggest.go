@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"io"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -30,10 +31,7 @@ end in *, permissions on the cluster, on internal topics, on users and on tokens
 				if err != nil {
 					return err
 				}
-				err = e.show(map[string]string{"file": string(file)}, func(w io.Writer) error {
-					_, err := w.Write(file)
-					return err
-				})
+				err = e.show(map[string]string{"file": string(file)}, func(w io.Writer) { fmt.Fprintf(w, "%s", file) })
 				if err != nil || len(run.Incomplete) == 0 {
 					return err
 				}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -136,7 +135,7 @@ func (o *applyFlags) planAndExecute(e *env, c *apply.Cluster, d *apply.Declarati
 	if err != nil {
 		return err
 	}
-	if err := e.show(plan, func(w io.Writer) error { return writeApplyPlan(w, plan) }); err != nil {
+	if err := e.show(plan, func(w io.Writer) { writeApplyPlan(w, plan) }); err != nil {
 		return err
 	}
 	confirmed := cmdline.SplitList(strings.Join(o.confirmed, ","))
@@ -176,8 +175,7 @@ func (e *env) printUnlessJSON(line string) {
 	}
 }
 
-func writeApplyPlan(to io.Writer, plan *apply.Plan) error {
-	w := bufio.NewWriter(to)
+func writeApplyPlan(w io.Writer, plan *apply.Plan) {
 	signs := map[string]string{apply.Create: "+", apply.Update: "~", apply.Delete: "-"}
 	counts := map[string]int{}
 	for i := range plan.Changes {
@@ -199,9 +197,7 @@ func writeApplyPlan(to io.Writer, plan *apply.Plan) error {
 		fmt.Fprintln(w, "!", session.EscapeControls(entry))
 		fmt.Fprintln(w, "    the files no longer have this user, but this plan does not delete the ACL; a new user of that name would get it")
 	}
-	if err := writeRetentionLoss(w, plan.RetentionLoss); err != nil {
-		return err
-	}
+	writeRetentionLoss(w, plan.RetentionLoss)
 	for _, warning := range plan.Warnings {
 		fmt.Fprintln(w, "Warning:", session.EscapeControls(warning.Text))
 	}
@@ -220,7 +216,6 @@ func writeApplyPlan(to io.Writer, plan *apply.Plan) error {
 	default:
 		fmt.Fprintf(w, "Plan: %d to create, %d to update, %d to delete.\n", counts[apply.Create], counts[apply.Update], counts[apply.Delete])
 	}
-	return w.Flush()
 }
 
 func exportCommand() *command {

@@ -193,7 +193,7 @@ func (s *auditSearch) printSummary(e *env) (auditsearch.Result, error) {
 	for _, u := range uses {
 		t.addRow(u.Principal, u.Operation, formatTimestamp(u.First.UnixMilli()), formatTimestamp(u.Last.UnixMilli()))
 	}
-	return result, t.writeTo(e.Stdout)
+	return result, e.printText(t.writeTo)
 }
 
 func formatAuditEntry(e *auditsearch.Entry) string {

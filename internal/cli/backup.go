@@ -55,7 +55,7 @@ lack is named, and the rest can be restored.`,
 				return backupFailure(err)
 			}
 			e.printWarnings(warnings)
-			shown := e.show(m, func(w io.Writer) error { return writeManifest(w, m) })
+			shown := e.show(m, func(w io.Writer) { writeManifest(w, m) })
 			if len(m.Lacks) == 0 {
 				return shown
 			}
@@ -104,24 +104,19 @@ func (e *env) printWarnings(warnings []string) {
 }
 
 // writeManifest prints a summary of a backup.
-func writeManifest(w io.Writer, m *backup.Manifest) error {
+func writeManifest(w io.Writer, m *backup.Manifest) {
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS", ">SCHEMAS")
 	for _, topic := range m.Topics {
 		if topic.File != "" {
 			t.addRow(topic.Name, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups()), formatNumber(len(topic.Schemas)))
 		}
 	}
-	if len(t.rows) > 0 {
-		if err := t.writeTo(w); err != nil {
-			return err
-		}
-	}
+	t.writeOr(w)
 	if m.OperatorKey != "" {
 		fmt.Fprintln(w, "encrypted: a restore needs the key", m.OperatorKey)
 	}
-	_, err := fmt.Fprintf(w, "%s, %d of them with records; %s\n%s",
+	fmt.Fprintf(w, "%s, %d of them with records; %s\n%s",
 		ops.FormatCount(len(m.Topics), "topic"), len(t.rows), clusterConfigText(&m.ClusterConfig), passwordUsersLine(m.Users))
-	return err
 }
 
 func clusterConfigText(c *backup.ClusterConfig) string {

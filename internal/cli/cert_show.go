@@ -2,7 +2,6 @@ package cli
 
 import (
 	"crypto/x509"
-	"io"
 	"strings"
 	"time"
 
@@ -52,15 +51,9 @@ func readCertificates(path, password string) ([]certificateRow, error) {
 }
 
 func (e *env) showCertificates(list []certificateRow) error {
-	return e.show(list, func(w io.Writer) error {
-		t := newTable("ALIAS", "KEY", "SUBJECT", "ISSUER", "HOSTS", "EXPIRES")
-		for _, c := range list {
-			key := "-"
-			if c.Key {
-				key = "yes"
-			}
-			t.addRow(c.Alias, key, c.Subject, c.Issuer, session.TextOrDash(strings.Join(c.Hosts, ",")), c.Expires)
-		}
-		return t.writeTo(w)
-	})
+	t := newTable("ALIAS", "KEY", "SUBJECT", "ISSUER", "HOSTS", "EXPIRES")
+	for _, c := range list {
+		t.addRow(c.Alias, session.TextOrDash(textIf(c.Key, "yes")), c.Subject, c.Issuer, session.TextOrDash(strings.Join(c.Hosts, ",")), c.Expires)
+	}
+	return e.show(list, t.writeTo)
 }

@@ -105,9 +105,9 @@ func (a *admin) addClientsToSample(ctx context.Context, s *topSample, brokers []
 }
 
 // writeTopicClients writes the writers and readers of a topic, if it has any.
-func writeTopicClients(w io.Writer, clients *trafficapi.TopicClients) error {
+func writeTopicClients(w io.Writer, clients *trafficapi.TopicClients) {
 	if clients == nil || len(clients.Busiest) == 0 {
-		return nil
+		return
 	}
 	t := newTable("CLIENT ID", "PRINCIPAL", "HOST", "ROLE", ">BYTES/S")
 	for _, c := range clients.Busiest {
@@ -121,5 +121,5 @@ func writeTopicClients(w io.Writer, clients *trafficapi.TopicClients) error {
 	if clients.IsPartial {
 		fmt.Fprintln(w, "Clients may be missing: there are too many, or a broker has not reported.")
 	}
-	return t.writeTo(w)
+	t.writeTo(w)
 }

@@ -75,15 +75,12 @@ func clusterInfoCommand() *command {
 						}
 					}
 				}
-				return e.show(info, func(w io.Writer) error {
+				return e.show(info, func(w io.Writer) {
 					fmt.Fprintf(w, "cluster %s  controller %d\n", session.EscapeControls(info.ClusterID), info.Controller)
-					_, err := fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n",
+					fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n",
 						ops.FormatCount(info.Brokers, "broker"), ops.FormatCount(info.Topics, "topic"),
 						ops.FormatCount(info.Partitions, "partition"), info.Leaderless, info.UnderReplicated)
-					if err != nil || len(features) == 0 {
-						return err
-					}
-					return featureTable(features).writeTo(w)
+					featureTable(features).writeOr(w)
 				})
 			})
 		},
@@ -233,23 +230,17 @@ func clusterLogDirsCommand() *command {
 					}
 					t.addRow(formatNumber(d.Broker), d.Dir, formatNumber(len(d.Replicas)), formatSize(d.SizeBytes), formatSize(d.UsableBytes), formatSize(d.TotalBytes), state)
 				}
-				parts := []func(io.Writer) error{t.writeTo}
-				if !partitions {
-					parts = append(parts, topicSizesTable(described).writeTo)
-				} else {
-					each := newTable(">BROKER", "DIRECTORY", "TOPIC", ">PARTITION", ">SIZE", ">LAG", "")
+				each := topicSizesTable(described)
+				if partitions {
+					each = newTable(">BROKER", "DIRECTORY", "TOPIC", ">PARTITION", ">SIZE", ">LAG", "")
 					for _, d := range dirs {
 						for _, r := range slices.SortedStableFunc(slices.Values(d.Replicas), func(a, b replica) int { return cmp.Compare(b.SizeBytes, a.SizeBytes) }) {
-							future := ""
-							if r.Future {
-								future = "moving here"
-							}
-							each.addRow(formatNumber(d.Broker), d.Dir, r.Topic, formatNumber(r.Partition), formatSize(r.SizeBytes), formatNumber(r.OffsetLag), future)
+							each.addRow(formatNumber(d.Broker), d.Dir, r.Topic, formatNumber(r.Partition), formatSize(r.SizeBytes), formatNumber(r.OffsetLag),
+								textIf(r.Future, "moving here"))
 						}
 					}
-					parts = append(parts, each.writeTo)
 				}
-				return e.show(dirs, printSections(parts...))
+				return e.show(dirs, asSections([]*table{t, each}, (*table).writeTo))
 			})
 		},
 	}
@@ -354,10 +345,7 @@ func clusterProducersCommand() *command {
 							formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
 					}
 				}
-				if len(rows) > 0 || len(errs) == 0 {
-					errs = append(errs, e.show(rows, t.writeTo))
-				}
-				return errors.Join(errs...)
+				return e.showPartial(rows, t.writeTo, len(rows), errors.Join(errs...))
 			})
 		},
 	}

@@ -36,7 +36,7 @@ checks that.`,
 				if err != nil {
 					return err
 				}
-				if err := e.show(changes, func(w io.Writer) error { return writeFeatureChanges(w, changes) }); err != nil {
+				if err := e.show(changes, func(w io.Writer) { writeFeatureChanges(w, changes) }); err != nil {
 					return err
 				}
 				if execute || len(changes) == 0 {

@@ -64,7 +64,7 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 						return err
 					}
 				}
-				err = e.show(elections, func(w io.Writer) error { return writeElections(w, elections) })
+				err = e.show(elections, func(w io.Writer) { writeElections(w, elections) })
 				if err == nil && !execute && len(elections) > 0 {
 					if unclean {
 						fmt.Fprintln(e.Stderr, "warning: the records that a new leader lacks are lost")
@@ -124,14 +124,10 @@ func electedPartitions(elections []election) (names []protocol.TopicPartition) {
 	return names
 }
 
-func writeElections(w io.Writer, elections []election) error {
-	if len(elections) == 0 {
-		_, err := fmt.Fprintln(w, "nothing to change")
-		return err
-	}
+func writeElections(w io.Writer, elections []election) {
 	t := newTable("TOPIC", ">PARTITION", ">LEADER", ">NEW LEADER")
 	for _, c := range elections {
 		t.addRow(c.Topic, formatNumber(c.Partition), session.OrDash(int64(c.From)), formatNumber(c.To))
 	}
-	return t.writeTo(w)
+	t.writeOr(w, "nothing to change")
 }

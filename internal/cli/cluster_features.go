@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -8,11 +9,12 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func clusterFeaturesCommand() *command {
@@ -62,7 +64,7 @@ Without arguments, it lists the current levels.`,
 						return err
 					}
 				}
-				err = e.show(changes, func(w io.Writer) error { return writeFeatureChanges(w, changes) })
+				err = e.show(changes, func(w io.Writer) { writeFeatureChanges(w, changes) })
 				raisesLevel := slices.ContainsFunc(changes, func(c ops.FeatureChange) bool { return c.Name == metadata.LevelFeature })
 				if err == nil && raisesLevel {
 					fmt.Fprintf(e.Stderr, "raising %s prevents a rollback: versions of Barnabas without the new level "+
@@ -178,18 +180,10 @@ func featureTable(features []featureRange) *table {
 	return t
 }
 
-func writeFeatureChanges(w io.Writer, changes []ops.FeatureChange) error {
-	if len(changes) == 0 {
-		_, err := fmt.Fprintln(w, "nothing to change")
-		return err
-	}
+func writeFeatureChanges(w io.Writer, changes []ops.FeatureChange) {
 	t := newTable("FEATURE", ">LEVEL", ">NEW LEVEL", "CAN BE LOWERED AGAIN")
 	for _, c := range changes {
-		back := "yes"
-		if !c.Reversible {
-			back = "no"
-		}
-		t.addRow(c.Name, formatNumber(c.From), formatNumber(c.To), back)
+		t.addRow(c.Name, formatNumber(c.From), formatNumber(c.To), cmp.Or(textIf(c.Reversible, "yes"), "no"))
 	}
-	return t.writeTo(w)
+	t.writeOr(w, "nothing to change")
 }

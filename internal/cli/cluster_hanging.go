@@ -102,7 +102,7 @@ func (o *hangingTxnOptions) run(ctx context.Context, a *admin, topics []string) 
 		}
 		rows = append(rows, row)
 	}
-	shown := a.env.show(rows, func(w io.Writer) error { return o.write(w, rows) })
+	shown := a.env.show(rows, func(w io.Writer) { o.write(w, rows) })
 	if len(topics) == 0 {
 		errs = append(errs, a.checkSeesAllTopics(ctx))
 	}
@@ -119,30 +119,23 @@ func (a *admin) checkSeesAllTopics(ctx context.Context) error {
 		Advice: "Allow Read on all topics, or name the topics."}
 }
 
-func (o *hangingTxnOptions) write(w io.Writer, rows []hangingTxnRow) error {
-	if len(rows) == 0 {
-		_, err := fmt.Fprintln(w, "no transaction hangs")
-		return err
-	}
+func (o *hangingTxnOptions) write(w io.Writer, rows []hangingTxnRow) {
 	t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">OPEN FROM", "LAST WRITE", "TRANSACTIONAL ID", "ITS LAST STATE", "OUTCOME")
 	for _, r := range rows {
-		outcome := session.TextOrDash(r.Outcome)
-		if r.Ended {
-			outcome += ": done"
-		}
+		outcome := session.TextOrDash(r.Outcome) + textIf(r.Ended, ": done")
 		t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.StartOffset),
 			formatTimestamp(r.LastTimestamp), session.TextOrDash(r.TransactionalID), session.TextOrDash(r.State), outcome)
 	}
-	if err := t.writeTo(w); err != nil || o.execute {
-		return err
+	t.writeOr(w, "no transaction hangs")
+	if len(rows) == 0 || o.execute {
+		return
 	}
 	next := "add --execute to end them"
 	if first := rows[0]; first.Outcome == "" {
 		next = fmt.Sprintf("%s shows the first records; add --commit or --abort to end a transaction",
 			suggest.Command("barnabas consume %s -p %d --offset %d --max 10", first.Topic, first.Partition, first.StartOffset))
 	}
-	_, err := fmt.Fprintf(w, "\nNothing was changed: %s.\n", session.EscapeControls(next))
-	return err
+	fmt.Fprintf(w, "\nNothing was changed: %s.\n", session.EscapeControls(next))
 }
 
 // partitionsOrAll is like partitionsOf, but returns the partitions of all topics, internal ones too, if none is named.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"slices"
 
@@ -44,13 +43,13 @@ has a high delay at every leader. The command needs Describe on the cluster.`,
 						rows[i].Error = b.Err.Error()
 					}
 				}
-				return e.show(rows, func(w io.Writer) error { return writeLatencies(w, brokers, allAPIs) })
+				return e.show(rows, func(w io.Writer) { writeLatencies(w, brokers, allAPIs) })
 			})
 		},
 	}
 }
 
-func writeLatencies(w io.Writer, brokers []ops.BrokerLatency, allAPIs bool) error {
+func writeLatencies(w io.Writer, brokers []ops.BrokerLatency, allAPIs bool) {
 	ms := ops.FormatMillis
 	requests := newTable(">BROKER", "API", ">REQUESTS", ">P99 BELOW", ">MEAN", ">QUEUE", ">LOCAL", ">REMOTE", ">SEND", "ERRORS")
 	followers := newTable(">LEADER", ">FOLLOWER", ">RECORDS", ">DELAY")
@@ -85,17 +84,6 @@ func writeLatencies(w io.Writer, brokers []ops.BrokerLatency, allAPIs bool) erro
 			disks.addRow(id, paused, ms(d.DelayMs), d.Dir)
 		}
 	}
-	if err := requests.writeTo(w); err != nil {
-		return err
-	}
-	for _, t := range []*table{followers, disks, missing} {
-		if len(t.rows) == 0 {
-			continue
-		}
-		fmt.Fprintln(w)
-		if err := t.writeTo(w); err != nil {
-			return err
-		}
-	}
-	return nil
+	others := slices.DeleteFunc([]*table{followers, disks, missing}, func(t *table) bool { return len(t.rows) == 0 })
+	asSections(append([]*table{requests}, others...), (*table).writeTo)(w)
 }

@@ -61,7 +61,7 @@ func clusterMoveLogsCommand() *command {
 						return err
 					}
 				}
-				return e.show(moves, func(w io.Writer) error { return writeLogMoves(w, moves) })
+				return e.show(moves, func(w io.Writer) { writeLogMoves(w, moves) })
 			})
 			if err != nil || len(moves) == 0 {
 				return err
@@ -103,21 +103,18 @@ func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) 
 	return moves, nil
 }
 
-func writeLogMoves(w io.Writer, moves []logMove) error {
+func writeLogMoves(w io.Writer, moves []logMove) {
 	if len(moves) == 0 {
-		_, err := fmt.Fprintln(w, "nothing to move")
-		return err
+		fmt.Fprintln(w, "nothing to move")
+		return
 	}
 	t, total := newTable("TOPIC", ">PARTITION", ">SIZE"), int64(0)
 	for _, m := range moves {
 		t.addRow(m.Topic, formatNumber(m.Partition), formatSize(m.SizeBytes))
 		total += m.SizeBytes
 	}
-	if err := t.writeTo(w); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(w, "%s, %s to move\n", ops.FormatCount(len(moves), "replica"), formatSize(total))
-	return err
+	t.writeTo(w)
+	fmt.Fprintf(w, "%s, %s to move\n", ops.FormatCount(len(moves), "replica"), formatSize(total))
 }
 
 func (a *admin) moveLogs(ctx context.Context, broker int32, to string, moves []logMove) error {

@@ -173,11 +173,12 @@ func (t *replicaTask) elections(s *ops.State, moves []ops.Move) []election {
 // showPlan prints moves and elections, and the number of partitions whose moves began earlier. With -o json the standard output
 // has only the moves, as a plan for --from-file.
 func (e *env) showPlan(s *ops.State, moves []ops.Move, elections []election, underWay int) error {
-	err := e.show(planning.Reassignment{Version: 1, Partitions: moves}, func(w io.Writer) error {
-		if len(moves) == 0 && len(elections)+underWay > 0 {
-			return nil
+	err := e.show(planning.Reassignment{Version: 1, Partitions: moves}, func(w io.Writer) {
+		if len(moves) > 0 {
+			writeMoves(w, s, moves)
+		} else if len(elections)+underWay == 0 {
+			fmt.Fprintln(w, "nothing to change")
 		}
-		return writeMoves(w, s, moves)
 	})
 	if len(elections) > 0 {
 		fmt.Fprintf(e.Stderr, "%s to go back to the preferred leader\n", ops.FormatCount(len(elections), "partition"))
@@ -256,11 +257,7 @@ func copyTargets(s *ops.State, m *ops.Move) (brokers []int32, size int64) {
 	return ops.Without(m.Added(), p.Origin), p.Size
 }
 
-func writeMoves(w io.Writer, s *ops.State, moves []ops.Move) error {
-	if len(moves) == 0 {
-		_, err := fmt.Fprintln(w, "nothing to change")
-		return err
-	}
+func writeMoves(w io.Writer, s *ops.State, moves []ops.Move) {
 	t := newTable("TOPIC", ">PARTITION", "FROM", "TO", ">COPIES")
 	total := int64(0)
 	for i := range moves {
@@ -270,11 +267,8 @@ func writeMoves(w io.Writer, s *ops.State, moves []ops.Move) error {
 		total += copied
 		t.addRow(m.Topic, formatNumber(m.Partition), formatNumbers(m.From), formatNumbers(m.To), formatSize(copied))
 	}
-	if err := t.writeTo(w); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(w, "%s, %s to copy\n", ops.FormatCount(len(moves), "partition"), formatSize(total))
-	return err
+	t.writeTo(w)
+	fmt.Fprintf(w, "%s, %s to copy\n", ops.FormatCount(len(moves), "partition"), formatSize(total))
 }
 
 // warnOfUncopyablePartitions warns about partitions that cannot be copied now, because none of their in-sync replicas is live.

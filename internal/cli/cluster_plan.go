@@ -533,13 +533,12 @@ func (w *planWriter) printSummary(e *env) error {
 		Kept  []plannedNode `json:"kept"`
 		planSteps
 	}{w.dir, append([]plannedNode{}, w.added...), append([]plannedNode{}, w.kept...), steps}
-	return e.show(result, func(out io.Writer) error {
-		var b strings.Builder
+	return e.show(result, func(out io.Writer) {
 		for _, n := range w.kept {
-			fmt.Fprintf(&b, "kept %s as it is\n", filepath.Join(w.shown, n.Host))
+			fmt.Fprintf(out, "kept %s as it is\n", filepath.Join(w.shown, n.Host))
 		}
 		for _, n := range w.added {
-			fmt.Fprintf(&b, "wrote %s\n", filepath.Join(w.shown, n.Host, nodeFile))
+			fmt.Fprintf(out, "wrote %s\n", filepath.Join(w.shown, n.Host, nodeFile))
 		}
 		lastTitle := "Here again:"
 		if w.localDir != "" {
@@ -554,22 +553,20 @@ func (w *planWriter) printSummary(e *env) error {
 			{lastTitle, steps.Use},
 		} {
 			if len(part.commands) > 0 {
-				fmt.Fprintf(&b, "\n# %s\n%s\n", part.title, strings.Join(part.commands, "\n"))
+				fmt.Fprintf(out, "\n# %s\n%s\n", part.title, strings.Join(part.commands, "\n"))
 			}
 		}
 		if strings.Contains(w.common, noAutoCreation) {
-			b.WriteString("\n# The files have " + noAutoCreation + ": create each topic before clients use it.\n")
+			fmt.Fprint(out, "\n# The files have "+noAutoCreation+": create each topic before clients use it.\n")
 		}
 		if w.auditKey != nil {
-			fmt.Fprintf(&b, "\n# Each node keeps an audit log. `barnabas audit verify` needs %s.\n", filepath.Join(w.shown, auditKeyFile))
+			fmt.Fprintf(out, "\n# Each node keeps an audit log. `barnabas audit verify` needs %s.\n", filepath.Join(w.shown, auditKeyFile))
 		}
 		if len(w.added) > 0 {
-			fmt.Fprintf(&b, "\n# The console: %s://%s\n", strings.ToLower(w.consoleScheme()), w.added[0].addressAt(consolePort))
+			fmt.Fprintf(out, "\n# The console: %s://%s\n", strings.ToLower(w.consoleScheme()), w.added[0].addressAt(consolePort))
 			if !w.secure {
-				b.WriteString("# It has no login: every browser that reaches this port may do everything, as every client may.\n")
+				fmt.Fprint(out, "# It has no login: every browser that reaches this port may do everything, as every client may.\n")
 			}
 		}
-		_, err := io.WriteString(out, b.String())
-		return err
 	})
 }

@@ -71,10 +71,7 @@ func undoRejoin(e *env, dir string, rejoin, execute bool) error {
 	if err := raftstore.UndoDiscard(dir); err != nil {
 		return &session.Failure{What: "cannot bring back the metadata of this node", Cause: err}
 	}
-	return e.show(map[string]bool{"done": true}, func(w io.Writer) error {
-		_, err := fmt.Fprintln(w, "The node has its own metadata again.")
-		return err
-	})
+	return e.reportDone(map[string]bool{"done": true}, "The node has its own metadata again.")
 }
 
 // recoverNode describes the store in dir. With execute, it then discards the store or recovers the cluster from it.
@@ -164,7 +161,7 @@ func recoveryOf(s *raftstore.Stopped) *recovery {
 // isPossible reports whether --execute accepts the node.
 func (r *recovery) isPossible() bool { return r.Rejoin || r.HasVote }
 
-func (r *recovery) writeTo(w io.Writer) error {
+func (r *recovery) writeTo(w io.Writer) {
 	if r.Damage != "" {
 		fmt.Fprintln(w, r.Damage)
 	}
@@ -177,14 +174,14 @@ func (r *recovery) writeTo(w io.Writer) error {
 		fmt.Fprintf(w, ", made %s", r.Newest.Format(time.RFC3339))
 	}
 	if r.Rejoin {
-		_, err := fmt.Fprintf(w, "\nThe node discards this metadata and fetches the cluster's metadata at its next start. Its records are kept.\n"+
+		fmt.Fprintf(w, "\nThe node discards this metadata and fetches the cluster's metadata at its next start. Its records are kept.\n"+
 			"The other voters need a majority without this node. Until it reaches them, --undo-rejoin brings its metadata back.\n")
-		return err
+		return
 	}
 	if !r.isPossible() {
-		_, err := fmt.Fprintf(w, "\nvoters: %s\nNode %d has no vote, so the cluster cannot be recovered from it. Recover a voter, or restore a backup of one,\n"+
+		fmt.Fprintf(w, "\nvoters: %s\nNode %d has no vote, so the cluster cannot be recovered from it. Recover a voter, or restore a backup of one,\n"+
 			"and then use --rejoin on this node.\n", formatNumbers(r.Voters), r.Node)
-		return err
+		return
 	}
 	if r.Damage != "" {
 		fmt.Fprintf(w, "\nlater entries that are lost: %d. If a majority of the voters is healthy, use --rejoin instead, which loses nothing", r.LostEntries)
@@ -197,7 +194,7 @@ func (r *recovery) writeTo(w io.Writer) error {
 	if r.Waiting > 0 {
 		fmt.Fprintf(w, "; %d are offline until one of the brokers that have them is back: %s", r.Waiting, formatNumbers(r.WaitFor))
 	}
-	_, err := fmt.Fprint(w, `
+	fmt.Fprint(w, `
 
 What may be lost, if there was newer metadata:
 - topics, settings, ACLs, users and tokens made or changed since; anything deleted since then reappears
@@ -207,9 +204,8 @@ What may be lost, if there was newer metadata:
 - records of partitions in which this node had fallen behind since: it may lead them without having everything
 `)
 	if r.HasObjectStore {
-		_, err = fmt.Fprint(w, "\nThe recovered cluster only reads its object store, so a drill is safe beside the real cluster. Unless this is\n"+
+		fmt.Fprint(w, "\nThe recovered cluster only reads its object store, so a drill is safe beside the real cluster. Unless this is\n"+
 			"a drill, start it and run `barnabas remote take-over`. That finds the tiered records that have left this disk since,\n"+
 			"but none after the ends of its logs. If this disk is from a backup, `barnabas cluster restore` has newer tiered records.\n")
 	}
-	return err
 }

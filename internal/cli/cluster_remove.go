@@ -164,7 +164,7 @@ const auditFiles = "its audit files (by default " + audit.DefaultName + "* in a 
 // errRuns is the reason why a node that has not been stopped cannot be removed.
 var errRuns = errors.New("it is running")
 
-func (p *removePlan) writeTo(w io.Writer) error {
+func (p *removePlan) writeTo(w io.Writer) {
 	broker, vote := "broker %d would be unregistered\n",
 		"node %d would leave the metadata quorum (unless its controller is still running): %s left, of which %d must be running\n"
 	if p.Done {
@@ -193,7 +193,6 @@ func (p *removePlan) writeTo(w io.Writer) error {
 		}
 		fmt.Fprintf(w, "the audit log of node %d is only on its disk: %s\n", p.Broker, advice)
 	}
-	return nil
 }
 
 // isResponding reports whether the broker at address responds to requests. A fenced broker may still respond, for example while

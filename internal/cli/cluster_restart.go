@@ -54,21 +54,16 @@ The exit code is 0 if it can, and 4 if it cannot yet. With --as-node, BROKER def
 			if v.Unchecked != "" {
 				fmt.Fprintln(e.Stderr, "warning:", v.Unchecked)
 			}
-			err = e.show(v, func(w io.Writer) error {
+			return e.showVerdict(v, func(w io.Writer) {
 				verdict := "broker %d can be restarted\n"
 				if !v.CanRestart {
 					verdict = "broker %d cannot be restarted now\n"
 				}
-				_, err := fmt.Fprintf(w, verdict, id)
+				fmt.Fprintf(w, verdict, id)
 				for _, line := range slices.Concat(v.Reasons, v.Outage) {
-					_, err = fmt.Fprintln(w, "  "+session.EscapeControls(line))
+					fmt.Fprintln(w, "  "+session.EscapeControls(line))
 				}
-				return err
-			})
-			if err == nil && !v.CanRestart {
-				return session.ErrFound
-			}
-			return err
+			}, !v.CanRestart)
 		},
 	}
 }

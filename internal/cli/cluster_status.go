@@ -183,15 +183,12 @@ func clusterStatusCommand() *command {
 				return err
 			}
 			status.columns = columnsOf(e.Stdout)
-			if err := e.show(status, status.writeTo); err != nil || isDone() || wait == 0 {
-				return err
-			}
-			return session.ErrFound
+			return e.showVerdict(status, status.writeTo, wait != 0 && !isDone())
 		},
 	}
 }
 
-func (s *clusterStatus) writeTo(w io.Writer) error {
+func (s *clusterStatus) writeTo(w io.Writer) {
 	verdict := "healthy"
 	if !s.Healthy {
 		verdict = ops.FormatCount(len(s.Problems), "problem")
@@ -204,15 +201,12 @@ func (s *clusterStatus) writeTo(w io.Writer) error {
 	fmt.Fprintln(w)
 	t := newTable(">BROKER", "ADDRESS", "RACK", "STATE", "METADATA", ">LEADS", ">REPLICAS", ">IN SYNC")
 	for _, b := range s.Brokers {
-		state := b.State
-		if b.Drained {
-			state += ", drained"
-		}
+		state := b.State + textIf(b.Drained, ", drained")
 		t.addRow(formatNumber(b.ID), session.TextOrDash(b.Address), session.TextOrDash(b.Rack), state,
 			session.TextOrDash(b.Metadata), formatNumber(b.Leads), formatNumber(b.Replicas), formatNumber(b.InSync))
 	}
 	for _, c := range s.Controllers {
 		t.addRow(formatNumber(c.ID), "-", "-", c.State, c.Metadata, "-", "-", "-")
 	}
-	return t.writeTo(w)
+	t.writeTo(w)
 }

@@ -98,10 +98,7 @@ func configDescribeCommand() *command {
 						errs = append(errs, &session.Failure{What: fmt.Sprintf("%s has no setting %s", ops.DescribeResource(kind, name), key)})
 					}
 				}
-				if len(entries) > 0 || len(errs) == 0 {
-					errs = append(errs, e.show(entries, func(w io.Writer) error { return writeConfigs(w, entries, docs) }))
-				}
-				return errors.Join(errs...)
+				return e.showPartial(entries, func(w io.Writer) { writeConfigs(w, entries, docs) }, len(entries), errors.Join(errs...))
 			})
 		},
 	}
@@ -115,26 +112,19 @@ func hasExplicitValue(c *kmsg.DescribeConfigsResponseResourceConfig) bool {
 	return c.Source != kmsg.ConfigSourceDefaultConfig
 }
 
-func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) error {
+func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) {
 	if docs {
 		for _, c := range entries {
-			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n",
+			fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n",
 				c.Name, ops.WithReadableUnit(c.Name, ops.FormatConfigEntry(&c)), strings.ToLower(c.Type), configSourceText(c.Source), c.Documentation)
-			if err != nil {
-				return err
-			}
 		}
-		return nil
+		return
 	}
 	t := newTable("KEY", "VALUE", "FROM")
 	for _, c := range entries {
-		from := configSourceText(c.Source)
-		if c.ReadOnly {
-			from += ", read-only"
-		}
-		t.addRow(c.Name, ops.WithReadableUnit(c.Name, ops.FormatConfigEntry(&c)), from)
+		t.addRow(c.Name, ops.WithReadableUnit(c.Name, ops.FormatConfigEntry(&c)), configSourceText(c.Source)+textIf(c.ReadOnly, ", read-only"))
 	}
-	return t.writeTo(w)
+	t.writeTo(w)
 }
 
 func configSourceText(source string) string {

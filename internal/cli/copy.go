@@ -140,19 +140,16 @@ func (c *copyFlags) run(e *env) error {
 		report, err = plan.Execute(e.Ctx)
 		e.printWarnings(report.Warnings)
 	}
-	shown := e.show(report.Topics, func(w io.Writer) error { return writeCopyReport(w, &report) })
+	shown := e.show(report.Topics, func(w io.Writer) { writeCopyReport(w, &report) })
 	return errors.Join(shown, backupFailure(errors.Join(err, backup.IncompleteError(lead, plan.Lacks))))
 }
 
-func writeCopyReport(w io.Writer, r *backup.Report) error {
-	var b strings.Builder
-	writeSchemas(&b, r.Schemas)
-	writeRetention(&b, r.Topics)
+func writeCopyReport(w io.Writer, r *backup.Report) {
+	writeSchemas(w, r.Schemas)
+	writeRetention(w, r.Topics)
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS")
 	for _, topic := range r.Topics {
 		t.addRow(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups))
 	}
-	_ = t.writeTo(&b) // writes to memory
-	_, err := io.WriteString(w, b.String())
-	return err
+	t.writeTo(w)
 }

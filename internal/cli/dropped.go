@@ -14,24 +14,21 @@ const maxDroppedRows = 100
 
 // WriteDropped writes a line with the sum of dropped records, such as "TITLE 3 offsets in 1 partition:", and their table.
 // It writes nothing if there are none.
-func WriteDropped(w io.Writer, title string, dropped []ops.Dropped) error {
+func WriteDropped(w io.Writer, title string, dropped []ops.Dropped) {
 	if len(dropped) == 0 {
-		return nil
+		return
 	}
 	fmt.Fprintf(w, "%s %s:\n", title, ops.SummarizeDropped(dropped, time.Now()))
 	shown := min(len(dropped), maxDroppedRows)
-	err := droppedTable(dropped[:shown]).writeTo(w)
+	droppedTable(dropped[:shown]).writeTo(w)
 	if rest := dropped[shown:]; len(rest) > 0 {
 		fmt.Fprintln(w, "and", ops.SummarizeDropped(rest, time.Now()))
 	}
-	return err
 }
 
-func writeRetentionLoss(w io.Writer, loss ops.RetentionLoss) error {
-	if err := WriteDropped(w, "the change drops", loss.Dropped); err != nil {
-		return err
-	}
-	return WriteDropped(w, "compaction can then remove records among", loss.Compacted)
+func writeRetentionLoss(w io.Writer, loss ops.RetentionLoss) {
+	WriteDropped(w, "the change drops", loss.Dropped)
+	WriteDropped(w, "compaction can then remove records among", loss.Compacted)
 }
 
 // dropsRecords is the needsExecute of a command that changes settings.
@@ -45,7 +42,7 @@ func (a *admin) executeSettings(ctx context.Context, p *ops.Plan, loss ops.Reten
 		return a.executePlan(ctx, p)
 	}
 	if e.output != "json" || (!e.execute && !e.validateOnly) {
-		if err := e.show(loss, func(w io.Writer) error { return writeRetentionLoss(w, loss) }); err != nil {
+		if err := e.show(loss, func(w io.Writer) { writeRetentionLoss(w, loss) }); err != nil {
 			return nil, err
 		}
 	}

@@ -79,9 +79,9 @@ func TestLongListOfDroppedRecordsEndsWithASum(t *testing.T) {
 		dropped = append(dropped, ops.DroppedRange("t", p, metadata.OffsetRange{To: 2}))
 	}
 	var out strings.Builder
-	err := cli.WriteDropped(&out, "drops", dropped)
-	if text := out.String(); err != nil || strings.Count(text, "\n") != 103 || !strings.HasSuffix(text, "and 1800 offsets in 900 partitions\n") {
-		t.Errorf("%s%v", text, err)
+	cli.WriteDropped(&out, "drops", dropped)
+	if text := out.String(); strings.Count(text, "\n") != 103 || !strings.HasSuffix(text, "and 1800 offsets in 900 partitions\n") {
+		t.Error(text)
 	}
 }
 

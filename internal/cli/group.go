@@ -55,10 +55,7 @@ func groupListCommand() *command {
 					t.addRow(r.Group, session.TextOrDash(r.State), session.TextOrDash(r.Type), session.TextOrDash(r.ProtocolType), formatNumber(r.Coordinator),
 						r.recordsText(), r.timeText())
 				}
-				if len(rows) > 0 || len(errs) == 0 {
-					errs = append(errs, e.show(rows, t.writeTo))
-				}
-				return errors.Join(errs...)
+				return e.showPartial(rows, t.writeTo, len(rows), errors.Join(errs...))
 			})
 		},
 	}
@@ -84,10 +81,7 @@ The output has the dropped offsets as group,topic,partition,offset. 'barnabas gr
 				}
 				e.printPlanWarnings(slices.DeleteFunc(plan.Warnings, func(w ops.Warning) bool { return dropped[w.Subject] == nil }))
 				e.printOutcomes(results.With(ops.Unknown))
-				if len(deleted) == 0 {
-					return err
-				}
-				return errors.Join(err, e.reportDone(map[string]any{"deleted": deleted, "offsets": dropped}, lines...))
+				return e.showPartial(map[string]any{"deleted": deleted, "offsets": dropped}, asLines(lines...), len(deleted), err)
 			})
 		},
 	}
@@ -140,10 +134,7 @@ func groupDeleteOffsetsCommand() *command {
 					}
 				}
 				e.printOutcomes(results.With(ops.Unknown))
-				if len(rows) == 0 {
-					return err
-				}
-				return errors.Join(err, e.reportDone(map[string]any{"deleted": rows}, lines...))
+				return e.showPartial(map[string]any{"deleted": rows}, asLines(lines...), len(rows), err)
 			})
 		},
 	}

@@ -12,13 +12,10 @@ import (
 // changesShown is how many changes of a group the table has. JSON has all.
 const changesShown = 15
 
-func writeGroupHistory(w io.Writer, h ops.GroupHistory) error {
+func writeGroupHistory(w io.Writer, h ops.GroupHistory) {
 	if h.ChangesError != "" {
-		_, err := fmt.Fprintln(w, "the last changes are not known:", session.EscapeControls(h.ChangesError))
-		return err
-	}
-	if len(h.Changes) == 0 {
-		return nil
+		fmt.Fprintln(w, "the last changes are not known:", session.EscapeControls(h.ChangesError))
+		return
 	}
 	hidden := max(0, len(h.Changes)-changesShown)
 	t := newTable("CHANGED", ">EPOCH", ">MOVED", "MEMBER", "CLIENT", "HOST", "REASON")
@@ -30,9 +27,8 @@ func writeGroupHistory(w io.Writer, h ops.GroupHistory) error {
 		t.addRow(c.Time.Format(time.RFC3339), session.OrDash(int64(c.Epoch)), session.OrDash(int64(c.Moved)),
 			session.TextOrDash(c.MemberID), session.TextOrDash(c.ClientID), session.TextOrDash(c.Host), reason)
 	}
-	if err := t.writeTo(w); err != nil || hidden == 0 {
-		return err
+	t.writeOr(w)
+	if hidden > 0 {
+		fmt.Fprintf(w, "-o json also has %s\n", ops.FormatCount(hidden, "earlier change"))
 	}
-	_, err := fmt.Fprintf(w, "-o json also has %s\n", ops.FormatCount(hidden, "earlier change"))
-	return err
 }

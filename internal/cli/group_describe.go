@@ -34,19 +34,7 @@ func groupDescribeCommand() *command {
 					}
 					return errors.Join(unknownLagFailure(name, d.Offsets), err)
 				})
-				parts := make([]func(io.Writer) error, len(described))
-				for i := range described {
-					parts[i] = func(w io.Writer) error {
-						if err := writeGroupDescription(w, &described[i]); err != nil {
-							return err
-						}
-						return writeGroupHistory(w, described[i].GroupHistory)
-					}
-				}
-				if len(described) == 0 && err != nil {
-					return err
-				}
-				return errors.Join(err, e.show(described, printSections(parts...)))
+				return e.showPartial(described, asSections(described, writeGroupDescription), len(described), err)
 			})
 		},
 	}
@@ -89,10 +77,7 @@ func groupOffsetsCommand() *command {
 					defer cancel()
 					_, err = a.TopicMetadata(ctx, missing...) // fails if one of the topics does not exist
 				}
-				if len(rows) == 0 && err != nil {
-					return err
-				}
-				return errors.Join(err, e.show(rows, t.writeTo))
+				return e.showPartial(rows, t.writeTo, len(rows), err)
 			})
 		},
 	}
@@ -138,32 +123,20 @@ func (a *admin) committedOffsets(ctx context.Context, name string) ([]ops.GroupO
 	return slices.DeleteFunc(d.Offsets, func(o ops.GroupOffset) bool { return o.Committed < 0 }), err
 }
 
-func writeGroupDescription(w io.Writer, d *ops.GroupDescription) error {
-	line := fmt.Sprintf("group %s  %s  coordinator %s  %s", session.EscapeControls(d.Group), d.State, d.Coordinator, ops.FormatCount(len(d.Members), "member"))
-	if d.Assignor != "" {
-		line += "  assignor " + d.Assignor
-	}
+func writeGroupDescription(d ops.GroupDescription, w io.Writer) {
 	lag := groupLag{d.TotalLag, d.LagDetails}
-	if _, err := fmt.Fprintf(w, "%s  lag time %s  total lag %s\n", line, lag.timeText(), lag.recordsText()); err != nil {
-		return err
-	}
-	if len(d.Members) > 0 {
-		t := newTable("MEMBER", "INSTANCE", "CLIENT", "HOST", ">PARTITIONS", "PRINCIPAL", "SUBSCRIPTION")
-		for _, m := range d.Members {
-			n := 0
-			for _, partitions := range m.Assigned {
-				n += len(partitions)
-			}
-			t.addRow(m.MemberID, session.TextOrDash(m.InstanceID), session.TextOrDash(m.ClientID), session.TextOrDash(m.Host), formatNumber(n),
-				session.TextOrDash(m.Principal), session.TextOrDash(subscriptionText(m)))
+	fmt.Fprintf(w, "group %s  %s  coordinator %s  %s%s  lag time %s  total lag %s\n", session.EscapeControls(d.Group), d.State, d.Coordinator,
+		ops.FormatCount(len(d.Members), "member"), textIf(d.Assignor != "", "  assignor "+d.Assignor), lag.timeText(), lag.recordsText())
+	members := newTable("MEMBER", "INSTANCE", "CLIENT", "HOST", ">PARTITIONS", "PRINCIPAL", "SUBSCRIPTION")
+	for _, m := range d.Members {
+		n := 0
+		for _, partitions := range m.Assigned {
+			n += len(partitions)
 		}
-		if err := t.writeTo(w); err != nil {
-			return err
-		}
+		members.addRow(m.MemberID, session.TextOrDash(m.InstanceID), session.TextOrDash(m.ClientID), session.TextOrDash(m.Host), formatNumber(n),
+			session.TextOrDash(m.Principal), session.TextOrDash(subscriptionText(m)))
 	}
-	if len(d.Offsets) == 0 {
-		return nil
-	}
+	members.writeOr(w)
 	columns := []string{"TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG", ">LAG-TIME", "MEMBER"}
 	if slices.ContainsFunc(d.Offsets, func(o ops.GroupOffset) bool { return offsetNote(o) != "" }) {
 		columns = append(columns, "NOTE")
@@ -174,7 +147,8 @@ func writeGroupDescription(w io.Writer, d *ops.GroupDescription) error {
 			ops.FormatLagSeconds(o.LagSeconds), session.TextOrDash(o.MemberID), session.TextOrDash(offsetNote(o))}
 		t.addRow(row[:len(columns)]...)
 	}
-	return t.writeTo(w)
+	t.writeOr(w)
+	writeGroupHistory(w, d.GroupHistory)
 }
 
 // subscriptionText names the first topics of a member. JSON has all.

@@ -43,10 +43,8 @@ The command needs no cluster, and never overwrites a key.`,
 			if err != nil {
 				return err
 			}
-			return e.show(map[string]string{"key": k.String(), "file": args[0]}, func(w io.Writer) error {
-				_, err := fmt.Fprintf(w, "wrote the key %s to %s\nkeep a copy in a safe place: what a lost key has encrypted cannot be read again\n", k, args[0])
-				return err
-			})
+			return e.reportDone(map[string]string{"key": k.String(), "file": args[0]}, "wrote the key "+k.String()+" to "+args[0],
+				"keep a copy in a safe place: what a lost key has encrypted cannot be read again")
 		},
 	}
 }
@@ -64,7 +62,7 @@ checkpoint in the object store has the key in use. It needs Alter and DescribeCo
 				if err != nil {
 					return err
 				}
-				if err := e.show(status, func(w io.Writer) error { return writeKeyStatus(w, status) }); err != nil {
+				if err := e.show(status, func(w io.Writer) { writeKeyStatus(w, status) }); err != nil {
 					return err
 				}
 				return checkAllHaveKey(status)
@@ -73,7 +71,7 @@ checkpoint in the object store has the key in use. It needs Alter and DescribeCo
 	}
 }
 
-func writeKeyStatus(w io.Writer, status metadata.KeyStatus) error {
+func writeKeyStatus(w io.Writer, status metadata.KeyStatus) {
 	t := newTable(">NODE", "KEYS")
 	for _, n := range status.Nodes {
 		t.addRow(formatNumber(n.Node), cmp.Or(n.Problem, strings.Join(n.Keys, ", ")))
@@ -82,7 +80,7 @@ func writeKeyStatus(w io.Writer, status metadata.KeyStatus) error {
 	if c := status.MetadataSnapshot; c != nil {
 		fmt.Fprintln(w, "key of the object store:", cmp.Or(c.Key, "not known"))
 	}
-	return t.writeTo(w)
+	t.writeTo(w)
 }
 
 func checkAllHaveKey(status metadata.KeyStatus) error {
@@ -166,7 +164,7 @@ func findDeletedWithKeys(ctx context.Context, a *admin) (names []string, _ error
 	return slices.Compact(names), err
 }
 
-func (r keyRotation) writeTo(w io.Writer) (err error) {
+func (r keyRotation) writeTo(w io.Writer) {
 	if len(r.DeletedTopics) > 0 {
 		defer printLine(w, "the cluster keeps the keys of these deleted topics: %s; to erase one, run `barnabas topic delete --purge TOPIC -x` before a rotation",
 			strings.Join(r.DeletedTopics, ", "))
@@ -177,17 +175,16 @@ func (r keyRotation) writeTo(w io.Writer) (err error) {
 	}
 	switch {
 	case r.Topic != "":
-		_, err = fmt.Fprintf(w, "%s %s a new key for new records, and keeps its earlier keys for the others\n", r.Topic, uses)
+		fmt.Fprintf(w, "%s %s a new key for new records, and keeps its earlier keys for the others\n", r.Topic, uses)
 	case r.From == r.To:
-		_, err = fmt.Fprintf(w, "the cluster already uses %s, the first key of all nodes; `barnabas key create --add FILE` adds a new one\n", r.To)
+		fmt.Fprintf(w, "the cluster already uses %s, the first key of all nodes; `barnabas key create --add FILE` adds a new one\n", r.To)
 	case r.From == "":
-		_, err = fmt.Fprintf(w, "the cluster %s the key %s; no node starts without it\n", uses, r.To)
+		fmt.Fprintf(w, "the cluster %s the key %s; no node starts without it\n", uses, r.To)
 	default:
-		_, err = fmt.Fprintf(w,
+		fmt.Fprintf(w,
 			"the cluster %s the key %s instead of %s\nolder backups and copies of data directories still need %[3]s: keep it as long as you keep them\n"+
 				"an object store needs it until `barnabas key status` succeeds\n", uses, r.To, r.From)
 	}
-	return err
 }
 
 // keyFlags name the operator's keys for a command that needs them on its own machine.

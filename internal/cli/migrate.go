@@ -42,10 +42,7 @@ next step; see 'barnabas migrate --help'.`,
 					return err
 				}
 				p := m.Plan(files)
-				if err := e.show(p, func(w io.Writer) error { return writeMigrationPlan(w, p) }); err != nil || (len(p.Obstacles) == 0 && p.Next.Go) {
-					return err
-				}
-				return session.ErrFound
+				return e.showVerdict(p, func(w io.Writer) { writeMigrationPlan(w, p) }, len(p.Obstacles) > 0 || !p.Next.Go)
 			})
 		},
 	}
@@ -90,39 +87,33 @@ With a server.properties that sets zookeeper.connect as its argument, it waits f
 			if err != nil {
 				return err
 			}
-			if err := e.show(v, func(w io.Writer) error { return writeVerdict(w, v) }); err != nil || v.Go {
-				return err
-			}
-			return session.ErrFound
+			return e.showVerdict(v, func(w io.Writer) { writeVerdict(w, v) }, !v.Go)
 		},
 	}
 }
 
-func writeVerdict(w io.Writer, v kraft.Verdict) error {
+func writeVerdict(w io.Writer, v kraft.Verdict) {
 	verdict := "No go: "
 	if v.Go {
 		verdict = "Go: "
 	}
-	_, err := fmt.Fprintln(w, verdict+v.Step)
+	fmt.Fprintln(w, verdict+v.Step)
 	for _, line := range v.Reasons {
-		_, err = fmt.Fprintln(w, "  "+session.EscapeControls(line))
+		fmt.Fprintln(w, "  "+session.EscapeControls(line))
 	}
 	for _, line := range v.Notes {
-		_, err = fmt.Fprintln(w, "  note: "+session.EscapeControls(line))
+		fmt.Fprintln(w, "  note: "+session.EscapeControls(line))
 	}
-	return err
 }
 
-func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
+func writeMigrationPlan(w io.Writer, p kraft.Plan) {
 	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", session.EscapeControls(p.ClusterID),
 		ops.FormatCount(p.Partitions, "partition"), formatNumbers(p.Controllers), session.EscapeControls(p.Features))
 	t := newTable(">BROKER", "PROGRAM", ">REPLICAS", ">DATA", ">FREE", "LISTENERS")
 	for _, b := range p.Brokers {
 		t.addRow(formatNumber(b.ID), b.Program, formatNumber(b.Replicas), formatSize(b.DataBytes), formatSize(b.FreeBytes), session.TextOrDash(b.Listeners))
 	}
-	if err := t.writeTo(w); err != nil {
-		return err
-	}
+	t.writeTo(w)
 	for _, section := range []struct {
 		heading string
 		lines   []string
@@ -135,7 +126,7 @@ func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
 		}
 	}
 	fmt.Fprintln(w)
-	return writeVerdict(w, p.Next)
+	writeVerdict(w, p.Next)
 }
 
 // readMigration reads the state of a cluster in KRaft mode.

@@ -279,7 +279,7 @@ func mirrorListCommand() *command {
 				for _, r := range all {
 					sums = append(sums, r.Summary())
 				}
-				return e.show(sums, func(w io.Writer) error { return writeMirrorList(w, sums) })
+				return e.show(sums, func(w io.Writer) { writeMirrorList(w, sums) })
 			})
 		},
 	}
@@ -290,7 +290,7 @@ func mirrorDescribeCommand() *command {
 		name: "describe", args: "[NAME]", maxArgs: 1, summary: "show the topics, the lag and the groups of one mirror or of all",
 		run: func(e *env, args []string) error {
 			return e.withMirror("describe", strings.Join(args, ""), 0, func(_ *mirrorctl.Client, all []mirrorapi.Report) error {
-				return e.show(append([]mirrorapi.Report{}, all...), func(w io.Writer) error { return writeMirrors(w, all) })
+				return e.show(append([]mirrorapi.Report{}, all...), func(w io.Writer) { writeMirrors(w, all) })
 			})
 		},
 	}

@@ -126,9 +126,7 @@ func writeGivenUp(w io.Writer, topics []mirrorapi.Topic, logs logFacts) {
 		}
 	}
 	printLine(w, "%s: %d offsets are given up, of which %d need --save-to", ops.FormatCount(count, "topic"), givenUp, toSave)
-	if len(t.rows) > 0 {
-		_ = t.writeTo(w) // w is buffered, and its Flush reports the error
-	}
+	t.writeOr(w)
 }
 
 func afterTruncation(p mirrorapi.Partition, given mirrorapi.GivenUp) string {

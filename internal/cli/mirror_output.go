@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
 	"io"
@@ -52,23 +51,21 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 	default:
 		defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 	}
-	showErr := e.show(r, func(w io.Writer) error {
-		b := bufio.NewWriter(w)
+	showErr := e.show(r, func(w io.Writer) {
 		if len(r.TopicStates) > 0 {
-			write(b, r)
+			write(w, r)
 		}
-		writeDifferences(b, r)
-		writeSkipped(b, r)
+		writeDifferences(w, r)
+		writeSkipped(w, r)
 		for _, problem := range r.ACLProblems {
-			printLine(b, "problem with %s", problem)
+			printLine(w, "problem with %s", problem)
 		}
 		for _, note := range r.Notes {
-			printLine(b, "%s", note)
+			printLine(w, "%s", note)
 		}
 		if executed && failure == nil {
-			fmt.Fprintln(b, done)
+			fmt.Fprintln(w, done)
 		}
-		return b.Flush()
 	})
 	return cmp.Or(failure, showErr)
 }
@@ -133,7 +130,7 @@ func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
 	for _, note := range slices.Sorted(maps.Keys(byNote)) {
 		printLine(w, "%s %s: %s", ops.Plural(len(byNote[note]), "group"), abbreviateNames(byNote[note]), note)
 	}
-	_ = t.writeTo(w) // w is buffered, and its Flush reports the error
+	t.writeTo(w)
 }
 
 // formatLagRecords marks a lag that is only a lower bound, because the source has not responded lately.
@@ -144,34 +141,25 @@ func formatLagRecords(lag int64, isExact bool) string {
 	return formatNumber(lag) + "+"
 }
 
-func writeMirrorList(w io.Writer, all []mirrorapi.Summary) error {
-	if len(all) == 0 {
-		_, err := fmt.Fprintln(w, "there are no mirrors")
-		return err
-	}
+func writeMirrorList(w io.Writer, all []mirrorapi.Summary) {
 	t := newTable("MIRROR", "FROM", ">READ-ONLY", ">WRITABLE", ">GROUPS", ">LAG", ">RECORDS", ">PROBLEMS", "")
 	for _, s := range all {
 		lag, records := "-", "-"
 		if s.ReadOnly > 0 {
 			lag, records = s.LagTime().String(), formatLagRecords(s.Lag, s.IsLagExact)
 		}
-		remark := ""
-		if s.Paused {
-			remark = "paused"
-		}
 		t.addRow(s.Name, s.From, formatNumber(s.ReadOnly), formatNumber(s.Writable), formatNumber(s.Groups), lag, records,
-			formatNumber(s.Problems), remark)
+			formatNumber(s.Problems), textIf(s.Paused, "paused"))
 	}
-	return t.writeTo(w)
+	t.writeOr(w, "there are no mirrors")
 }
 
-func writeMirrors(w io.Writer, all []mirrorapi.Report) error {
-	b := bufio.NewWriter(w)
+func writeMirrors(w io.Writer, all []mirrorapi.Report) {
 	if len(all) == 0 {
-		fmt.Fprintln(b, "there are no mirrors")
+		fmt.Fprintln(w, "there are no mirrors")
 	}
 	for _, r := range all {
-		writeMirrorHead(b, r)
+		writeMirrorHead(w, r)
 		t := newTable("TOPIC", "STATE", ">PARTITIONS", ">LAG", ">RECORDS", "REMARK")
 		for _, topic := range r.TopicStates {
 			lag, records := "-", "-"
@@ -181,10 +169,9 @@ func writeMirrors(w io.Writer, all []mirrorapi.Report) error {
 			problem := topic.Problem()
 			t.addRow(topic.Name, string(topic.State), formatNumber(topic.PartitionCount), lag, records, cmp.Or(problem, topic.StaleKeys, topic.Hole))
 		}
-		_ = t.writeTo(b) // Flush reports the error
-		writeMirrorGroups(b, r)
+		t.writeTo(w)
+		writeMirrorGroups(w, r)
 	}
-	return b.Flush()
 }
 
 func writeMirrorHead(w io.Writer, r mirrorapi.Report) {
@@ -244,9 +231,7 @@ func writeMirrorGroups(w io.Writer, r mirrorapi.Report) {
 	for _, g := range r.GroupStates {
 		t.addRow(g.Name, formatKnownTime(g.CopiedMs), groupRemark(g))
 	}
-	if len(r.GroupStates) > 0 {
-		_ = t.writeTo(w) // w is buffered, and its Flush reports the error
-	}
+	t.writeOr(w)
 }
 
 func groupRemark(g mirrorapi.Group) string {
@@ -311,7 +296,7 @@ func writePromotion(w io.Writer, r mirrorapi.Report) {
 	}
 	writeFences(w, r)
 	writeLeftOut(w, r)
-	_ = t.writeTo(w) // w is buffered, and its Flush reports the error
+	t.writeTo(w)
 	writeMirrorGroups(w, r)
 }
 
@@ -377,14 +362,12 @@ func writeFailover(w io.Writer, r mirrorapi.Report) {
 			t.addRow(topic.Name, formatNumber(end.Partition), formatNumber(end.Offset), missing, formatKnownTime(end.CompleteMs), aborted)
 		}
 	}
-	_ = t.writeTo(w) // w is buffered, and its Flush reports the error
+	t.writeTo(w)
 	groups := newTable("GROUP", "OFFSETS OF", ">REPEATS AT MOST", "")
 	for _, g := range r.GroupStates {
 		groups.addRow(g.Name, formatKnownTime(g.CopiedMs), formatNumber(g.Unread), groupRemark(g))
 	}
-	if len(r.GroupStates) > 0 {
-		_ = groups.writeTo(w) // w is buffered, and its Flush reports the error
-	}
+	groups.writeOr(w)
 }
 
 func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {

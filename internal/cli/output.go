@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"strconv"
 	"strings"
@@ -26,7 +28,7 @@ func (t *table) addRow(cells ...string) { t.rows = append(t.rows, cells) }
 
 // writeTo writes the table with its columns aligned. It escapes control characters, because names and values come from
 // untrusted clients.
-func (t *table) writeTo(w io.Writer) error {
+func (t *table) writeTo(w io.Writer) {
 	right := make([]bool, len(t.headings))
 	widths := make([]int, len(t.headings))
 	headings := make([]string, len(t.headings))
@@ -41,7 +43,6 @@ func (t *table) writeTo(w io.Writer) error {
 			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
 		}
 	}
-	b := bufio.NewWriter(w)
 	var text []byte
 	line := func(cells []string) {
 		text = text[:0]
@@ -54,20 +55,55 @@ func (t *table) writeTo(w io.Writer) error {
 			}
 			text = append(text, "  "...)
 		}
-		b.Write(bytes.TrimRight(text, " "))
-		b.WriteByte('\n')
+		fmt.Fprintf(w, "%s\n", bytes.TrimRight(text, " "))
 	}
 	line(headings)
 	for _, row := range t.rows {
 		line(row)
 	}
-	return b.Flush()
+}
+
+// writeOr writes the table or, if it has no rows, the given lines.
+func (t *table) writeOr(w io.Writer, lines ...string) {
+	if len(t.rows) == 0 {
+		asLines(lines...)(w)
+		return
+	}
+	t.writeTo(w)
+}
+
+// asLines returns a text for [env.show] that consists of lines.
+func asLines(lines ...string) func(io.Writer) {
+	return func(w io.Writer) {
+		for _, line := range lines {
+			fmt.Fprintln(w, line)
+		}
+	}
+}
+
+// asSections returns a text for [env.show] that has a section for each item, with an empty line between them.
+func asSections[T any](items []T, write func(T, io.Writer)) func(io.Writer) {
+	return func(w io.Writer) {
+		for i, item := range items {
+			if i > 0 {
+				fmt.Fprintln(w)
+			}
+			write(item, w)
+		}
+	}
+}
+
+// printText prints a text. The function that writes it checks no errors: the buffer keeps the first one, and printText returns it.
+func (e *env) printText(text func(io.Writer)) error {
+	w := bufio.NewWriter(e.Stdout)
+	text(w)
+	return w.Flush()
 }
 
 // show prints a result. With -o json it encodes v; otherwise it calls the text function.
-func (e *env) show(v any, text func(w io.Writer) error) error {
+func (e *env) show(v any, text func(io.Writer)) error {
 	if e.output != "json" {
-		return text(e.Stdout)
+		return e.printText(text)
 	}
 	enc := json.NewEncoder(e.Stdout)
 	enc.SetEscapeHTML(false)
@@ -77,10 +113,24 @@ func (e *env) show(v any, text func(w io.Writer) error) error {
 
 // reportDone reports a completed action. It prints the lines, or the results with -o json.
 func (e *env) reportDone(results any, lines ...string) error {
-	return e.show(results, func(w io.Writer) error {
-		_, err := io.WriteString(w, strings.Join(lines, "\n")+"\n")
+	return e.show(results, asLines(lines...))
+}
+
+// showVerdict is show for a command that exits with 4 if it has found something, such as an obstacle.
+func (e *env) showVerdict(v any, text func(io.Writer), hasFound bool) error {
+	if err := e.show(v, text); err != nil || !hasFound {
 		return err
-	})
+	}
+	return session.ErrFound
+}
+
+// showPartial is show for a result that may lack parts because of err. It returns err too. If no part is left, it prints
+// nothing, because an empty list would look like a result.
+func (e *env) showPartial(v any, text func(io.Writer), parts int, err error) error {
+	if parts == 0 && err != nil {
+		return err
+	}
+	return errors.Join(err, e.show(v, text))
 }
 
 // textIf returns text for a cell that marks some rows, and "" for the others.

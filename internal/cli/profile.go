@@ -155,11 +155,10 @@ func profileShowCommand() *command {
 				return err
 			}
 			values := p.Redacted()
-			return e.show(values, func(w io.Writer) error {
+			return e.show(values, func(w io.Writer) {
 				for _, key := range slices.Sorted(maps.Keys(values)) {
 					printLine(w, "%s=%s", key, values[key])
 				}
-				return nil
 			})
 		},
 	}

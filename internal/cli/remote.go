@@ -85,7 +85,7 @@ cannot, or if consumers stop before lost records. It needs DescribeConfigs on th
 	}
 }
 
-func (s remoteStatus) writeTo(w io.Writer) error {
+func (s remoteStatus) writeTo(w io.Writer) {
 	writeStoreStatus(w, s.RemoteStoreStatus)
 	for _, failure := range s.Failures {
 		fmt.Fprintln(w, session.EscapeControls(failure))
@@ -94,10 +94,10 @@ func (s remoteStatus) writeTo(w io.Writer) error {
 		fmt.Fprintf(w, "%s did not respond, so failures there are not known\n", incident.NameBrokers(s.Silent))
 	}
 	if len(s.Losses) == 0 {
-		return nil
+		return
 	}
 	fmt.Fprintln(w, "\nlost records:")
-	return writeLosses(w, s.Losses)
+	writeLosses(w, s.Losses)
 }
 
 func (s remoteStatus) failure() error {
@@ -124,12 +124,12 @@ func writeStoreStatus(w io.Writer, s adminapi.RemoteStoreStatus) {
 	fmt.Fprintf(w, "tiered topics: %s\nbackups of compacted topics: %s\n", ops.FormatSize(s.TieredBytes), ops.FormatSize(s.BackupBytes))
 }
 
-func writeLosses(w io.Writer, losses []adminapi.RemoteLoss) error {
+func writeLosses(w io.Writer, losses []adminapi.RemoteLoss) {
 	t := newTable("TOPIC", ">PARTITION", ">FIRST OFFSET", ">LAST OFFSET")
 	for _, l := range losses {
 		t.addRow(l.Topic, formatNumber(l.Partition), formatNumber(l.From), formatNumber(l.To-1))
 	}
-	return t.writeTo(w)
+	t.writeTo(w)
 }
 
 // storeChange is the result of `remote take-over` and `remote leave`.
@@ -151,13 +151,12 @@ func changeStore(e *env, execute bool, change func(context.Context, *admin) erro
 		if !execute {
 			defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 		}
-		return e.show(storeChange{before, execute}, func(w io.Writer) error {
+		return e.show(storeChange{before, execute}, func(w io.Writer) {
 			if !execute {
 				writeStoreStatus(w, before)
 				fmt.Fprintln(w)
 			}
-			_, err := fmt.Fprintln(w, explain(before))
-			return err
+			fmt.Fprintln(w, explain(before))
 		})
 	})
 }
@@ -295,13 +294,14 @@ func checkTopicsWithoutLosses(ctx context.Context, a *admin, topics []string, lo
 	return err
 }
 
-func (r acceptedLosses) writeTo(w io.Writer) error {
+func (r acceptedLosses) writeTo(w io.Writer) {
 	if len(r.Losses) == 0 {
-		_, err := fmt.Fprintln(w, "no records of these topics are known to be lost")
-		return err
+		fmt.Fprintln(w, "no records of these topics are known to be lost")
+		return
 	}
 	if r.Executed {
-		return WriteDropped(w, "consumers now pass over", r.Losses)
+		WriteDropped(w, "consumers now pass over", r.Losses)
+		return
 	}
-	return WriteDropped(w, "consumers would pass over", r.Losses)
+	WriteDropped(w, "consumers would pass over", r.Losses)
 }

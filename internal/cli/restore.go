@@ -82,7 +82,7 @@ func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
 			Advice: "A backup is not signed, so read the list. Then add --acls to create them, or --no-acls to leave them out."}
 	}
 	if !execute || unconfirmed != nil {
-		if err := e.show(plan.Report, func(w io.Writer) error { return writeRestoreReport(w, &plan.Report, "would restore") }); err != nil || unconfirmed != nil {
+		if err := e.show(plan.Report, func(w io.Writer) { writeRestoreReport(w, &plan.Report, "would restore") }); err != nil || unconfirmed != nil {
 			return errors.Join(err, unconfirmed)
 		}
 		fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
@@ -95,17 +95,13 @@ func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
 		verb = "restored only"
 		defer fmt.Fprintln(e.Stderr, "barnabas: the restore is not complete; the same command goes on where it has stopped")
 	}
-	return errors.Join(e.show(done, func(w io.Writer) error { return writeRestoreReport(w, &done, verb) }), backupFailure(err))
+	return errors.Join(e.show(done, func(w io.Writer) { writeRestoreReport(w, &done, verb) }), backupFailure(err))
 }
 
 // writeRestoreReport prints each change of a restore, and a summary that begins with the verb.
-func writeRestoreReport(w io.Writer, r *backup.Report, verb string) error {
-	var b strings.Builder
-	line := func(format string, args ...any) {
-		fmt.Fprintln(&b, session.EscapeControls(fmt.Sprintf(format, args...)))
-	}
+func writeRestoreReport(w io.Writer, r *backup.Report, verb string) {
 	for _, a := range r.ACLs {
-		line("ACL: %s", ops.FormatACL(a.Binding()))
+		printLine(w, "ACL: %s", ops.FormatACL(a.Binding()))
 	}
 	for _, q := range r.Quotas {
 		var entity []string
@@ -117,38 +113,32 @@ func writeRestoreReport(w io.Writer, r *backup.Report, verb string) error {
 			entity = append(entity, kind+"="+name)
 		}
 		for _, key := range slices.Sorted(maps.Keys(q.Values)) {
-			line("quota: %s %s=%.15g", strings.Join(entity, ","), key, q.Values[key])
+			printLine(w, "quota: %s %s=%.15g", strings.Join(entity, ","), key, q.Values[key])
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.Settings)) {
-		line("setting: %s=%s", key, r.Settings[key])
+		printLine(w, "setting: %s=%s", key, r.Settings[key])
 	}
-	writeSchemas(&b, r.Schemas)
-	writeRetention(&b, r.Topics)
+	writeSchemas(w, r.Schemas)
+	writeRetention(w, r.Topics)
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS", "NOTE")
 	var created, records int
 	for _, topic := range r.Topics {
-		note := ""
-		if topic.Present > 0 {
-			note = ops.FormatCount(int(topic.Present), "record") + " already there"
-		}
 		if topic.WithRecords {
+			note := textIf(topic.Present > 0, ops.FormatCount(int(topic.Present), "record")+" already there")
 			t.addRow(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups), note)
 		}
 		created += cmdline.CountTrue(topic.Created)
 		records += int(topic.Records)
 	}
-	if len(t.rows) > 0 {
-		_ = t.writeTo(&b) // writes to memory
-	}
-	line("%s %s; %s, %s, %s", verb, ops.FormatCount(records, "record"), ops.FormatCount(created, "new topic"),
+	t.writeOr(w)
+	printLine(w, "%s %s; %s, %s, %s", verb, ops.FormatCount(records, "record"), ops.FormatCount(created, "new topic"),
 		ops.FormatCount(len(r.Schemas), "schema"), clusterConfigText(&r.ClusterConfig))
-	_, err := io.WriteString(w, b.String()+passwordUsersLine(r.Users))
-	return err
+	fmt.Fprint(w, passwordUsersLine(r.Users))
 }
 
-func writeSchemas(b *strings.Builder, schemas []backup.Schema) {
+func writeSchemas(w io.Writer, schemas []backup.Schema) {
 	for _, s := range schemas {
-		fmt.Fprintf(b, "schema: %s version %d, id %d\n", session.EscapeControls(s.Subject), s.Version, s.ID)
+		fmt.Fprintf(w, "schema: %s version %d, id %d\n", session.EscapeControls(s.Subject), s.Version, s.ID)
 	}
 }

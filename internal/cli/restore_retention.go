@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -45,14 +46,14 @@ func parseRetention(text string) (int64, error) {
 }
 
 // writeRetention prints a line for each new topic that gets settings which it did not have in the source.
-func writeRetention(b *strings.Builder, topics []backup.TopicReport) {
+func writeRetention(w io.Writer, topics []backup.TopicReport) {
 	for _, t := range topics {
 		var settings []string
 		for _, key := range slices.Sorted(maps.Keys(t.Retention)) {
 			settings = append(settings, key+"="+t.Retention[key])
 		}
 		if len(settings) > 0 {
-			fmt.Fprintln(b, session.EscapeControls("retention of "+t.Topic+": "+strings.Join(settings, ", ")))
+			fmt.Fprintln(w, session.EscapeControls("retention of "+t.Topic+": "+strings.Join(settings, ", ")))
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -127,10 +126,7 @@ func schemaShowCommand() *command {
 				if err != nil {
 					return err
 				}
-				return e.show(found, func(w io.Writer) error {
-					_, err := fmt.Fprintln(w, strings.TrimSuffix(found.Schema, "\n"))
-					return err
-				})
+				return e.reportDone(found, strings.TrimSuffix(found.Schema, "\n"))
 			})
 		},
 	}
@@ -184,18 +180,11 @@ func schemaCheckCommand() *command {
 					Compatible bool     `json:"compatible"`
 					Messages   []string `json:"messages"`
 				}{resp.Is, append([]string{}, resp.Messages...)}
-				err = e.show(result, func(w io.Writer) error {
-					if resp.Is {
-						_, err := fmt.Fprintln(w, "compatible")
-						return err
-					}
-					_, err := fmt.Fprintln(w, strings.Join(append([]string{"not compatible"}, resp.Messages...), "\n  "))
-					return err
-				})
-				if err == nil && !resp.Is {
-					err = session.ErrFound
+				text := "compatible"
+				if !resp.Is {
+					text = strings.Join(append([]string{"not compatible"}, resp.Messages...), "\n  ")
 				}
-				return err
+				return e.showVerdict(result, asLines(text), !resp.Is)
 			})
 		},
 	}

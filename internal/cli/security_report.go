@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -41,7 +40,7 @@ The commands in the report use the cluster and the login of BARNABAS_BOOTSTRAP a
 				if e.output == "html" {
 					err = r.WriteHTML(e.Stdout, session.EscapeControls)
 				} else {
-					err = e.show(r, func(w io.Writer) error { return writeSecurityReport(w, r) })
+					err = e.show(r, func(w io.Writer) { writeSecurityReport(w, r) })
 				}
 				if err == nil && r.NeedsAction() {
 					return session.ErrFound
@@ -52,8 +51,7 @@ The commands in the report use the cluster and the login of BARNABAS_BOOTSTRAP a
 	}
 }
 
-func writeSecurityReport(to io.Writer, r *securityreport.Report) error {
-	w := bufio.NewWriter(to)
+func writeSecurityReport(w io.Writer, r *securityreport.Report) {
 	fmt.Fprintln(w, session.EscapeControls(r.Headline()))
 	if len(r.NotSeen) > 0 {
 		fmt.Fprintln(w, "\n== Not seen")
@@ -75,9 +73,6 @@ func writeSecurityReport(to io.Writer, r *securityreport.Report) error {
 		if t.Note != "" {
 			fmt.Fprintln(w, t.Note)
 		}
-		if err := (&table{t.Headings, t.Rows}).writeTo(w); err != nil {
-			return err
-		}
+		(&table{t.Headings, t.Rows}).writeTo(w)
 	}
-	return w.Flush()
 }

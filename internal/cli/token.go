@@ -4,16 +4,16 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 func tokenCommand() *command {
@@ -81,26 +81,15 @@ func tokenListCommand() *command {
 				if err != nil {
 					return err
 				}
-				if !secrets {
-					for i := range list {
-						list[i].HMAC = ""
+				t := newTable("TOKEN", "OWNER", "REQUESTER", "RENEWERS", "EXPIRES", "MAX", textIf(secrets, "HMAC"))
+				for i := range list {
+					d := &list[i]
+					if !secrets {
+						d.HMAC = ""
 					}
+					t.addRow(d.ID, d.Owner, d.Requester, session.TextOrDash(strings.Join(d.Renewers, ",")), formatTimestamp(d.Expires), formatTimestamp(d.Max), d.HMAC)
 				}
-				return e.show(list, func(w io.Writer) error {
-					headings := []string{"TOKEN", "OWNER", "REQUESTER", "RENEWERS", "EXPIRES", "MAX"}
-					if secrets {
-						headings = append(headings, "HMAC")
-					}
-					t := newTable(headings...)
-					for _, d := range list {
-						row := []string{d.ID, d.Owner, d.Requester, session.TextOrDash(strings.Join(d.Renewers, ",")), formatTimestamp(d.Expires), formatTimestamp(d.Max)}
-						if secrets {
-							row = append(row, d.HMAC)
-						}
-						t.addRow(row...)
-					}
-					return t.writeTo(w)
-				})
+				return e.show(list, t.writeTo)
 			})
 		},
 	}

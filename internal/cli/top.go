@@ -232,9 +232,7 @@ func (e *env) showTop(s *topSample, once bool) error {
 			lines, columns, clear = l, c, true
 		}
 	}
-	if err := s.writeTo(&screen, lines-1); err != nil {
-		return err
-	}
+	s.writeTo(&screen, lines-1)
 	text := screen.String()
 	if clear {
 		fmt.Fprint(session.TerminalOf(e.Stdout), "\x1b[H\x1b[J") // move the cursor to the top left and clear the screen
@@ -263,7 +261,7 @@ func truncateToScreen(text string, lines, columns int) string {
 }
 
 // writeTo writes as many topics and groups as fit into a number of lines.
-func (s *topSample) writeTo(w io.Writer, lines int) error {
+func (s *topSample) writeTo(w io.Writer, lines int) {
 	verdict := "healthy"
 	if len(s.Problems) > 0 {
 		verdict = ops.FormatCount(len(s.Problems), "problem")
@@ -283,9 +281,7 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	}
 	if clients := s.Clients[:min(len(s.Clients), max(3, lines/8))]; len(clients) > 0 {
 		fmt.Fprintln(w)
-		if err := clientTable(clients).writeTo(w); err != nil {
-			return err
-		}
+		clientTable(clients).writeTo(w)
 		lines -= len(clients) + 2
 	}
 	rows := max(3, (lines-len(shown)-5)/2)
@@ -298,11 +294,11 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 		groups.addRow(g.Group, g.State, g.recordsText(), rateOrDash(g.Rate), g.timeText())
 	}
 	fmt.Fprintln(w)
-	if err := topics.writeTo(w); err != nil || len(s.Groups) == 0 {
-		return err
+	topics.writeTo(w)
+	if len(s.Groups) > 0 {
+		fmt.Fprintln(w)
+		groups.writeTo(w)
 	}
-	fmt.Fprintln(w)
-	return groups.writeTo(w)
 }
 
 func rateOrDash(rate *float64) string {

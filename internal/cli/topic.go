@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func topicCommand() *command {
@@ -155,10 +155,7 @@ func topicCreateCommand() *command {
 					}
 					lines = append(lines, line)
 				}
-				if len(results) == 0 {
-					return err
-				}
-				return errors.Join(err, e.reportDone(results, lines...))
+				return e.showPartial(results, asLines(lines...), len(results), err)
 			})
 		},
 	}
@@ -247,21 +244,4 @@ func (a *admin) alterTopics(ctx context.Context, growths []ops.Growth, edits []o
 		result.Done = []string{"all changes are valid; nothing was changed"}
 	}
 	return errors.Join(err, a.env.reportDone(result, result.Done...))
-}
-
-// printSections writes several parts with an empty line between them.
-func printSections(parts ...func(io.Writer) error) func(io.Writer) error {
-	return func(w io.Writer) error {
-		for i, part := range parts {
-			if i > 0 {
-				if _, err := io.WriteString(w, "\n"); err != nil {
-					return err
-				}
-			}
-			if err := part(w); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 }

@@ -58,16 +58,12 @@ func acceptLoss(ctx context.Context, a *admin, specs []string, execute bool) err
 	return errors.Join(a.env.show(r, r.writeTo), err)
 }
 
-func (r lossResult) writeTo(w io.Writer) error {
+func (r lossResult) writeTo(w io.Writer) {
 	for _, obstacle := range r.Obstacles {
 		fmt.Fprintln(w, session.EscapeControls(obstacle))
 	}
-	if len(r.Losses) == 0 && len(r.Obstacles) > 0 {
-		return nil
-	}
-	if len(r.Losses) == 0 {
-		_, err := fmt.Fprintln(w, "no records of these partitions are known to be lost")
-		return err
+	if len(r.Losses)+len(r.Obstacles) == 0 {
+		fmt.Fprintln(w, "no records of these partitions are known to be lost")
 	}
 	t := newTable("TOPIC", ">PARTITION", ">FIRST OFFSET", ">LAST OFFSET", "DAMAGED ON", "MARKER", "TOMBSTONE", "READERS")
 	possible := map[bool]string{true: "possible", false: "no"}
@@ -76,9 +72,7 @@ func (r lossResult) writeTo(w io.Writer) error {
 		t.addRow(l.Topic, formatNumber(l.Partition), formatNumber(l.From), formatNumber(l.To-1), incident.NameBrokers(l.Brokers),
 			possible[l.MayHoldMarker], possible[l.MayHoldTombstone], readers[l.Accepted])
 	}
-	if err := t.writeTo(w); err != nil {
-		return err
-	}
+	t.writeOr(w)
 	outcomes := map[string]string{"commit": "stays committed", "abort": "stays aborted", "unknown": "is ABORTED, because its outcome is not known"}
 	for _, l := range r.Losses {
 		for _, m := range l.Markers {
@@ -90,5 +84,4 @@ func (r lossResult) writeTo(w io.Writer) error {
 				l.Topic, l.Partition, l.From, l.To-1)
 		}
 	}
-	return nil
 }

@@ -174,7 +174,7 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 		return d.delete(ctx, a, names, plan)
 	}
 	users, inUse := plan.Users, topicsInUse(plan.Users)
-	err = a.env.show(map[string]any{"deleted": []string{}, "wouldDelete": names, "inUse": inUse}, func(w io.Writer) error {
+	err = a.env.show(map[string]any{"deleted": []string{}, "wouldDelete": names, "inUse": inUse}, func(w io.Writer) {
 		for _, name := range names {
 			printLine(w, "would delete topic %s", name)
 			printUsers(w, inUse[name])
@@ -182,7 +182,6 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 				printLine(w, "  it %s", u.Prospect())
 			}
 		}
-		return nil
 	})
 	if err == nil && len(patterns) == 0 {
 		return a.env.checkConfirmed(plan.Plan, "nothing was deleted")
@@ -222,10 +221,7 @@ func (d topicDeletion) delete(ctx context.Context, a *admin, names []string, pla
 			lines = append(lines, "  it "+u.Prospect())
 		}
 	}
-	if len(lines) == 0 {
-		return err
-	}
-	return errors.Join(err, a.env.reportDone(map[string]any{"deleted": deleted, "kept": kept, "inUse": topicsInUse(users)}, lines...))
+	return a.env.showPartial(map[string]any{"deleted": deleted, "kept": kept, "inUse": topicsInUse(users)}, asLines(lines...), len(lines), err)
 }
 
 // describeKeeping says until when a deleted topic can come back. d is zero if it is not kept.

@@ -33,11 +33,7 @@ func topicDescribeCommand() *command {
 					})
 				}
 				a.AddTraffic(ctx, all)
-				parts := make([]func(io.Writer) error, len(all))
-				for i := range all {
-					parts[i] = func(w io.Writer) error { return writeTopicDescription(w, &all[i]) }
-				}
-				return e.show(all, printSections(parts...))
+				return e.show(all, asSections(all, writeTopicDescription))
 			})
 		},
 	}
@@ -60,7 +56,7 @@ func filterPartitions(all []ops.TopicDescription, keep func(*ops.PartitionDescri
 	return kept
 }
 
-func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
+func writeTopicDescription(t ops.TopicDescription, w io.Writer) {
 	line := fmt.Sprintf("topic %s", session.EscapeControls(t.Name))
 	if t.ID != "" {
 		line += "  id " + t.ID
@@ -72,9 +68,7 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 	if t.Internal {
 		line += "  internal"
 	}
-	if _, err := fmt.Fprintln(w, line); err != nil {
-		return err
-	}
+	fmt.Fprintln(w, line)
 	if t.Mirror != "" {
 		fmt.Fprintf(w, "  a mirror that takes no writes, in the state %s: see `barnabas mirror describe`\n", session.EscapeControls(string(t.Mirror)))
 	}
@@ -98,8 +92,6 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 		rows.addRow(formatNumber(p.Partition), leader, session.OrDash(int64(p.LeaderEpoch)), formatNumbers(p.Replicas),
 			formatNumbers(p.ISR), formatNumbers(p.Offline), formatSize(p.SizeBytes), records, in, out)
 	}
-	if err := rows.writeTo(w); err != nil {
-		return err
-	}
-	return writeTopicClients(w, t.Clients)
+	rows.writeTo(w)
+	writeTopicClients(w, t.Clients)
 }

@@ -220,7 +220,7 @@ func (e *env) showRecordsBefore(ctx context.Context, a *admin, topic string, bef
 	if len(dropped) == 0 {
 		return e.reportDone(dropped, "there are no such records")
 	}
-	if err := e.show(dropped, func(w io.Writer) error { return WriteDropped(w, "would delete", dropped) }); err != nil {
+	if err := e.show(dropped, func(w io.Writer) { WriteDropped(w, "would delete", dropped) }); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(dropped, func(d ops.Dropped) bool { return d.Remote > 0 }) {
@@ -244,8 +244,5 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, plan *o
 		rows = append(rows, row{Topic: topic, Partition: p, Start: plan.Starts[p]})
 		t.addRow(topic, formatNumber(p), formatNumber(plan.Starts[p]))
 	}
-	if len(rows) == 0 {
-		return err
-	}
-	return errors.Join(err, e.show(rows, t.writeTo))
+	return e.showPartial(rows, t.writeTo, len(rows), err)
 }

@@ -11,6 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
@@ -21,8 +24,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 type undeleteFlags struct {
@@ -93,7 +94,7 @@ type undeletion interface {
 	hasWork() bool
 	obstacle() error // why the plan cannot be executed, or nil
 	execute(a *admin) error
-	writeTo(w io.Writer) error
+	writeTo(w io.Writer)
 }
 
 // showOrExecute executes no plan while one has an obstacle.
@@ -110,15 +111,7 @@ func (o *undeleteFlags) showOrExecute(a *admin, all []undeletion, isSingle bool)
 	if isSingle {
 		result = all[0]
 	}
-	err = errors.Join(err, a.env.show(result, func(w io.Writer) error {
-		for i, u := range all {
-			fmt.Fprint(w, textIf(i > 0, "\n"))
-			if err := u.writeTo(w); err != nil {
-				return err
-			}
-		}
-		return nil
-	}))
+	err = errors.Join(err, a.env.show(result, asSections(all, undeletion.writeTo)))
 	if err == nil && !o.do && slices.ContainsFunc(all, undeletion.hasWork) {
 		fmt.Fprintln(a.env.Stderr, "nothing was changed: add --execute to apply")
 	}
@@ -333,14 +326,14 @@ func describeReadAccess(ctx context.Context, a *admin, topic string) (lines []st
 	return append(lines, "super users")
 }
 
-func (u *topicUndeletion) writeTo(w io.Writer) error {
+func (u *topicUndeletion) writeTo(w io.Writer) {
 	if u.Deleted.ID == "" {
 		printLine(w, "topic %s is undeleted already", u.Name)
 		if u.merge.HasBegun() {
 			printUsers(w, u.users)
 		}
-	} else if err := u.writePlan(w); err != nil {
-		return err
+	} else {
+		u.writePlan(w)
 	}
 	for _, d := range u.Others {
 		printLine(w, "Another deleted topic has this name and up to %s: id %s; %s.", ops.FormatCount(int(d.Offsets), "record"), d.ID, describeKeeping(d))
@@ -355,15 +348,14 @@ func (u *topicUndeletion) writeTo(w io.Writer) error {
 	if u.Executed {
 		printLine(w, "undeleted topic %s", u.Name)
 	}
-	return nil
 }
 
 // maxShownPositions is how many partitions of a group the table has. The JSON has all.
 const maxShownPositions = 12
 
-func (u *topicUndeletion) writeGroups(w io.Writer) error {
+func (u *topicUndeletion) writeGroups(w io.Writer) {
 	if len(u.Groups) == 0 {
-		return nil
+		return
 	}
 	t := newTable("GROUP", ">LAG", "CONTINUES AT PARTITION:OFFSET", "")
 	for _, g := range u.Groups {
@@ -387,11 +379,11 @@ func (u *topicUndeletion) writeGroups(w io.Writer) error {
 		t.addRow(g.Group+textIf(g.IsShare, " (share)"), formatNumber(lag), strings.Join(shown, " ")+more,
 			textIf(isAhead, "beyond END: reset it, or it skips records"))
 	}
-	defer fmt.Fprintln(w)
-	return t.writeTo(w)
+	t.writeTo(w)
+	fmt.Fprintln(w)
 }
 
-func (u *topicUndeletion) writePlan(w io.Writer) error {
+func (u *topicUndeletion) writePlan(w io.Writer) {
 	printLine(w, "topic %s, id %s, deleted at %s", u.Deleted.Name, u.Deleted.ID, formatTimestamp(u.Deleted.DeletedMs))
 	if !u.Executed {
 		d := u.Deleted
@@ -403,13 +395,9 @@ func (u *topicUndeletion) writePlan(w io.Writer) error {
 		t.addRow(formatNumber(p.Partition), formatNumber(p.From), formatNumber(p.To), formatNumber(p.To-p.From), formatNumber(p.Remote),
 			formatNumbers(p.Brokers), textIf(!p.IsComplete, "may lack records"))
 	}
-	if err := t.writeTo(w); err != nil {
-		return err
-	}
+	t.writeTo(w)
 	fmt.Fprintln(w)
-	if err := u.writeGroups(w); err != nil {
-		return err
-	}
+	u.writeGroups(w)
 	if u.change.Incomplete > 0 {
 		fmt.Fprintln(w, "No running broker has all records of the marked partitions. With --accept-loss, new records get the offsets from END on.")
 	}
@@ -432,7 +420,6 @@ func (u *topicUndeletion) writePlan(w io.Writer) error {
 			u.writeMergePlan(w)
 		}
 	}
-	return nil
 }
 
 // recordsUndeletion is the result of `topic undelete` for a topic that exists.
@@ -495,10 +482,10 @@ func (u *recordsUndeletion) obstacle() error {
 			suggest.Command("barnabas topic alter %s %s", u.Topic, settings).String() + "."}
 }
 
-func (u *recordsUndeletion) writeTo(w io.Writer) error {
+func (u *recordsUndeletion) writeTo(w io.Writer) {
 	if len(u.Ranges) == 0 {
 		printLine(w, "the object store has no dropped records of %s", u.Topic)
-		return nil
+		return
 	}
 	printLine(w, "topic %s", u.Topic)
 	t := newTable(">PARTITION", ">START", ">NEW START", ">OFFSETS", ">MISSING", ">SIZE", "OLDEST")
@@ -506,9 +493,7 @@ func (u *recordsUndeletion) writeTo(w io.Writer) error {
 		t.addRow(formatNumber(r.Partition), formatNumber(r.To), formatNumber(r.From), formatNumber(r.To-r.From-r.Missing), formatNumber(r.Missing),
 			formatSize(r.Bytes), formatTimestamp(r.OldestMs))
 	}
-	if err := t.writeTo(w); err != nil {
-		return err
-	}
+	t.writeTo(w)
 	fmt.Fprintln(w)
 	if slices.ContainsFunc(u.Ranges, func(r adminapi.UndeletedRange) bool { return r.Missing > 0 }) {
 		fmt.Fprintln(w, "The missing offsets are in no checkpoint, or their objects are gone. Consumers pass over them.")
@@ -517,7 +502,6 @@ func (u *recordsUndeletion) writeTo(w io.Writer) error {
 	if u.Executed {
 		printLine(w, "undeleted records of topic %s", u.Topic)
 	}
-	return nil
 }
 
 // listDeletedTopics is `topic list --deleted`.

@@ -77,7 +77,7 @@ func (e *env) listUnusedTopics(duration string, withInternal bool) error {
 	})
 }
 
-func (u unusedTopics) writeTo(w io.Writer) error {
+func (u unusedTopics) writeTo(w io.Writer) {
 	t := newTable("NAME", "LAST USED", "KNOWN SINCE")
 	for _, use := range u.Unused {
 		last := "-"
@@ -86,5 +86,5 @@ func (u unusedTopics) writeTo(w io.Writer) error {
 		}
 		t.addRow(use.Name, last, use.KnownSince.Format(time.RFC3339))
 	}
-	return t.writeTo(w)
+	t.writeTo(w)
 }

@@ -3,10 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
@@ -14,7 +15,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/aclflags"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func userCommand() *command {
@@ -41,13 +41,11 @@ func userListCommand() *command {
 				if list == nil {
 					list = []ops.ScramCredential{}
 				}
-				return e.show(list, func(w io.Writer) error {
-					t := newTable("USER", "MECHANISM", ">ITERATIONS")
-					for _, c := range list {
-						t.addRow(c.User, c.Mechanism, formatNumber(c.Iterations))
-					}
-					return t.writeTo(w)
-				})
+				t := newTable("USER", "MECHANISM", ">ITERATIONS")
+				for _, c := range list {
+					t.addRow(c.User, c.Mechanism, formatNumber(c.Iterations))
+				}
+				return e.show(list, t.writeTo)
 			})
 		},
 	}
@@ -253,7 +251,7 @@ func (e *env) reportPassword(ctx context.Context, a *admin, change ops.PasswordC
 
 		Settings []ops.ClientSettings `json:"settings,omitempty"`
 		ACLs     []aclRow             `json:"acls,omitempty"`
-	}{User: user, Mechanisms: names}
+	}{User: user, Mechanisms: names, ACLs: newACLRows(acls)}
 	did := "changed the password of user"
 	if isNew {
 		did = "created user"
@@ -264,7 +262,6 @@ func (e *env) reportPassword(ctx context.Context, a *admin, change ops.PasswordC
 		lines = append(lines, "password: "+generated)
 	}
 	for i := range acls {
-		result.ACLs = append(result.ACLs, newACLRow(&acls[i]))
 		lines = append(lines, "created the ACL "+ops.FormatACL(&acls[i]))
 	}
 	if isNew {

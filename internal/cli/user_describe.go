@@ -45,30 +45,17 @@ func (e *env) showUser(u *ops.UserDescription) error {
 	result := struct {
 		*ops.UserDescription
 		ACLs []aclRow `json:"acls"`
-	}{u, []aclRow{}}
-	for i := range u.ACLs {
-		result.ACLs = append(result.ACLs, newACLRow(&u.ACLs[i]))
-	}
-	err := e.show(result, func(w io.Writer) error {
-		for _, line := range userLines(u, time.Now()) {
-			printLine(w, "%-12s %s", line[0], line[1])
-		}
-		return nil
-	})
+	}{u, newACLRows(u.ACLs)}
+	err := e.showVerdict(result, func(w io.Writer) { writeUser(w, u, time.Now()) }, len(u.NotSeen) > 0)
 	for _, part := range u.NotSeen {
 		printLine(e.Stderr, "not seen: %s", part)
-	}
-	if err == nil && len(u.NotSeen) > 0 {
-		return session.ErrFound
 	}
 	return err
 }
 
-// userLines returns a label and a text for each line.
-func userLines(u *ops.UserDescription, now time.Time) (lines [][2]string) {
-	add := func(label, format string, args ...any) {
-		lines = append(lines, [2]string{label, fmt.Sprintf(format, args...)})
-	}
+// writeUser writes a line with a label for each fact about a user.
+func writeUser(w io.Writer, u *ops.UserDescription, now time.Time) {
+	add := func(label, format string, args ...any) { printLine(w, "%-12s %s", label, fmt.Sprintf(format, args...)) }
 	at := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 	add("user", "%s%s", u.User, textIf(u.IsSuperUser, " (a super user: ACLs do not limit it)"))
 	for _, p := range u.Passwords {
@@ -106,7 +93,6 @@ func userLines(u *ops.UserDescription, now time.Time) (lines [][2]string) {
 	for i := range u.ACLs {
 		add("ACL", "%s", ops.FormatACL(&u.ACLs[i]))
 	}
-	return lines
 }
 
 // printClientSettings prints a file for one kind of client. What a person has to add goes to standard error.

@@ -89,7 +89,7 @@ func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams)
 	}
 	obstacles := []error{r.CheckEmpty()}
 	if len(expiry) > 0 {
-		_ = cli.WriteDropped(s.Stdout, "\nThe retention in this file would drop", expiry)
+		cli.WriteDropped(s.Stdout, "\nThe retention in this file would drop", expiry)
 		obstacles = append(obstacles, errors.New("the retention in this file would drop records that the old cluster has kept: "+
 			"give log.retention.ms and log.retention.bytes their old values, or -1, in the files of all nodes"))
 	}
@@ -168,7 +168,7 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 		fmt.Fprintf(table, "%s\t%d of %d\t%d\t%s\n", t.Name, len(times), len(t.Partitions), size, bound)
 	}
 	_ = table.Flush()
-	_ = cli.WriteDropped(w, "\nLOST are", c.Lost)
+	cli.WriteDropped(w, "\nLOST are", c.Lost)
 	fmt.Fprintf(w, "\nSettings, quotas and ACLs (%d) come back", len(slices.Collect(image.ACLs())))
 	if image.OperatorKey() == "" {
 		fmt.Fprintln(w, ".\nThe cluster had no key, so its users, tokens, and passwords in dynamic settings are MISSING.")
