@@ -21,32 +21,8 @@ func aclCommand() *command {
 	}}
 }
 
-// aclRow is an ACL in the form that commands print, as a table row or as JSON.
-type aclRow struct {
-	ResourceType string `json:"resourceType"`
-	ResourceName string `json:"resourceName"`
-	PatternType  string `json:"patternType"`
-	Principal    string `json:"principal"`
-	Permission   string `json:"permission"`
-	Operation    string `json:"operation"`
-	Host         string `json:"host"`
-}
-
-func newACLRow(b *acl.Binding) aclRow {
-	return aclRow{ResourceType: b.ResourceType.Name(), ResourceName: b.ResourceName, PatternType: b.PatternType.Name(),
-		Principal: b.Principal, Permission: b.Permission.Name(), Operation: b.Operation.Name(), Host: b.Host}
-}
-
-func newACLRows(list []acl.Binding) []aclRow {
-	rows := []aclRow{}
-	for i := range list {
-		rows = append(rows, newACLRow(&list[i]))
-	}
-	return rows
-}
-
 func (e *env) showACLs(list []acl.Binding) error {
-	rows := newACLRows(list)
+	rows := ops.NameACLs(list)
 	t := newTable("RESOURCE", "NAME", "PATTERN", "PRINCIPAL", "PERMISSION", "OPERATION", "HOST")
 	for _, r := range rows {
 		t.addRow(r.ResourceType, r.ResourceName, r.PatternType, r.Principal, r.Permission, r.Operation, r.Host)
@@ -174,7 +150,8 @@ lists the ACLs and asks for confirmation, unless --execute is given.`,
 						fmt.Fprintln(e.Stderr, ops.FormatACL(&plan.ACLs[i]))
 					}
 					e.printPlanWarnings(plan.Warnings)
-					if !e.confirm(fmt.Sprintf("Delete %d ACLs? (y/n) ", len(plan.ACLs))) {
+					fmt.Fprintf(e.Stderr, "Delete %d ACLs? (y/n) ", len(plan.ACLs))
+					if !strings.EqualFold(e.ReadLine(), "y") {
 						return &session.Failure{What: "nothing was deleted", Advice: "--execute deletes without asking."}
 					}
 					// The user may have taken a long time to confirm, so start a new timeout.
@@ -191,10 +168,4 @@ lists the ACLs and asks for confirmation, unless --execute is given.`,
 			})
 		},
 	}
-}
-
-// confirm asks a question on standard error and reports whether the user types y.
-func (e *env) confirm(question string) bool {
-	fmt.Fprint(e.Stderr, question)
-	return strings.EqualFold(e.ReadLine(), "y")
 }

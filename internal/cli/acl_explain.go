@@ -198,8 +198,7 @@ func parseBoolSetting(values map[string]string, name string) (bool, error) {
 
 // loadAuthorizer loads all ACLs of the cluster into an authorizer that makes the same decisions as the broker's.
 func (a *admin) loadAuthorizer(ctx context.Context, options acl.Options) (*acl.StandardAuthorizer, error) {
-	everything := acl.Everything
-	list, err := a.DescribeACLs(ctx, &everything)
+	list, err := a.DescribeACLs(ctx, &acl.Everything)
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +224,7 @@ type explanation struct {
 }
 
 type consideredACL struct {
-	aclRow
+	ops.NamedACL
 	Decides bool   `json:"decides"`
 	WhyNot  string `json:"whyNot,omitempty"`
 	Through string `json:"through,omitempty"`
@@ -242,8 +241,8 @@ func (e *env) showExplanation(x acl.Explanation, otherHosts, notes []string) err
 		out.Host = x.Action.Host.String()
 	}
 	for _, c := range x.ACLs {
-		out.Considered = append(out.Considered,
-			consideredACL{aclRow: newACLRow(c.Binding), Decides: x.Decision.Binding != nil && *c.Binding == *x.Decision.Binding, WhyNot: c.Why, Through: c.Through})
+		decides := x.Decision.Binding != nil && *c.Binding == *x.Decision.Binding
+		out.Considered = append(out.Considered, consideredACL{NamedACL: ops.NameACL(*c.Binding), Decides: decides, WhyNot: c.Why, Through: c.Through})
 	}
 	return e.show(out, func(w io.Writer) {
 		verdict, from := "is DENIED", ""
@@ -258,9 +257,9 @@ func (e *env) showExplanation(x acl.Explanation, otherHosts, notes []string) err
 		}
 		fmt.Fprintf(w, "%s %s on %s%s %s: %s.\n", session.EscapeControls(out.Principal), out.Operation,
 			session.EscapeControls(ops.FormatACLResource(x.Action.Resource.Type, x.Action.Resource.Name)), from, verdict, out.Why)
-		for _, c := range x.ACLs {
+		for i, c := range x.ACLs {
 			mark, why := "  ", ""
-			if x.Decision.Binding != nil && *c.Binding == *x.Decision.Binding {
+			if out.Considered[i].Decides {
 				mark = "* "
 			}
 			if remark := cmp.Or(c.Why, c.Through); remark != "" {

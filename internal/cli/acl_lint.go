@@ -34,29 +34,27 @@ which broker it is. The ACLs come from that broker, and need Describe and Descri
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&adminURL, "admin", 0, "HOST:PORT", "administration port of a broker; also report ACLs that it has not used")
 		},
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				m, err := a.TopicMetadata(ctx)
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			m, err := a.TopicMetadata(ctx)
+			if err != nil {
+				return err
+			}
+			authorizer, err := a.loadAuthorizer(ctx, acl.Options{})
+			if err != nil {
+				return err
+			}
+			found := authorizer.Snapshot().Lint(acl.LintOptions{TopicExists: func(name string) bool { return m.Topics.Has(name) || name == adminapi.AuditTopic }})
+			found = a.lintDeniedNames(ctx, a, authorizer.Snapshot(), found)
+			if adminURL != "" {
+				unused, err := a.unusedACLs(ctx, m, adminURL)
 				if err != nil {
 					return err
 				}
-				authorizer, err := a.loadAuthorizer(ctx, acl.Options{})
-				if err != nil {
-					return err
+				for _, b := range unused {
+					found = append(found, acl.Finding{Kind: acl.Idle, Binding: &b.Binding, Text: "has not decided any request since the broker started"})
 				}
-				found := authorizer.Snapshot().Lint(acl.LintOptions{TopicExists: func(name string) bool { return m.Topics.Has(name) || name == adminapi.AuditTopic }})
-				found = e.lintDeniedNames(ctx, a, authorizer.Snapshot(), found)
-				if adminURL != "" {
-					unused, err := a.unusedACLs(ctx, m, adminURL)
-					if err != nil {
-						return err
-					}
-					for _, b := range unused {
-						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &b.Binding, Text: "has not decided any request since the broker started"})
-					}
-				}
-				return e.showFindings(found)
-			})
+			}
+			return a.showFindings(found)
 		},
 	}
 }
@@ -84,24 +82,23 @@ func (e *env) lintDeniedNames(ctx context.Context, a *admin, acls *acl.Snapshot,
 
 // lintFinding is one line of lint's result.
 type lintFinding struct {
-	Kind   string  `json:"kind"`
-	ACL    aclRow  `json:"acl"`
-	Text   string  `json:"text"`
-	Other  *aclRow `json:"other,omitempty"`
-	Delete string  `json:"delete,omitempty"` // the command that would delete the ACL
+	Kind   string        `json:"kind"`
+	ACL    ops.NamedACL  `json:"acl"`
+	Text   string        `json:"text"`
+	Other  *ops.NamedACL `json:"other,omitempty"`
+	Delete string        `json:"delete,omitempty"` // the command that would delete the ACL
 }
 
 func (e *env) showFindings(found []acl.Finding) error {
 	list := []lintFinding{}
 	for _, f := range found {
 		deletion := f.Binding.DeleteCommand()
-		out := lintFinding{Kind: f.Kind, ACL: newACLRow(f.Binding), Text: f.Text, Delete: deletion.Text()}
+		out := lintFinding{Kind: f.Kind, ACL: ops.NameACL(*f.Binding), Text: f.Text, Delete: deletion.Text()}
 		if out.Delete == "" {
 			out.Text += "; " + deletion.Reason()
 		}
 		if f.Other != nil {
-			other := newACLRow(f.Other)
-			out.Other = &other
+			out.Other = new(ops.NameACL(*f.Other))
 		}
 		list = append(list, out)
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -33,11 +34,12 @@ func (e *env) run(c *command, path string, args []string) error {
 	if c.destroys && !e.execute && !e.validateOnly {
 		err = e.CheckUnprotected()
 	}
-	if err == nil {
+	if err == nil && c.runConnected != nil {
+		err = e.withAdmin(func(ctx context.Context, a *admin) error { return c.runConnected(ctx, a, args) })
+	} else if err == nil {
 		err = c.run(e, args)
 	}
-	var usage *cmdline.UsageError
-	if errors.As(err, &usage) && usage.Path == "" {
+	if usage, ok := errors.AsType[*cmdline.UsageError](err); ok && usage.Path == "" {
 		usage.Path = path
 	}
 	return Exit(e.ExitCode(err))

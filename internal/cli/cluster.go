@@ -41,47 +41,45 @@ type featureRange struct {
 func clusterInfoCommand() *command {
 	return &command{
 		name: "info", summary: "Show the cluster's id, controller, size and features",
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				m, err := a.Cluster().NewestTopics(ctx)
-				if err != nil {
-					return err
-				}
-				features, err := a.features(ctx)
-				if err != nil {
-					return err
-				}
-				info := struct {
-					ClusterID       string         `json:"clusterId"`
-					Controller      int32          `json:"controller"`
-					Brokers         int            `json:"brokers"`
-					Topics          int            `json:"topics"`
-					Partitions      int            `json:"partitions"`
-					Leaderless      int            `json:"leaderless"`
-					UnderReplicated int            `json:"underReplicated"`
-					Features        []featureRange `json:"features"`
-				}{Controller: m.ControllerID, Brokers: len(m.Brokers), Topics: len(m.Topics), Features: features}
-				if m.ClusterID != nil {
-					info.ClusterID = *m.ClusterID
-				}
-				for _, t := range m.Topics {
-					for _, p := range t.Partitions {
-						info.Partitions++
-						if p.Leader < 0 {
-							info.Leaderless++
-						}
-						if len(p.ISR) < len(p.Replicas) {
-							info.UnderReplicated++
-						}
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			m, err := a.Cluster().NewestTopics(ctx)
+			if err != nil {
+				return err
+			}
+			features, err := a.features(ctx)
+			if err != nil {
+				return err
+			}
+			info := struct {
+				ClusterID       string         `json:"clusterId"`
+				Controller      int32          `json:"controller"`
+				Brokers         int            `json:"brokers"`
+				Topics          int            `json:"topics"`
+				Partitions      int            `json:"partitions"`
+				Leaderless      int            `json:"leaderless"`
+				UnderReplicated int            `json:"underReplicated"`
+				Features        []featureRange `json:"features"`
+			}{Controller: m.ControllerID, Brokers: len(m.Brokers), Topics: len(m.Topics), Features: features}
+			if m.ClusterID != nil {
+				info.ClusterID = *m.ClusterID
+			}
+			for _, t := range m.Topics {
+				for _, p := range t.Partitions {
+					info.Partitions++
+					if p.Leader < 0 {
+						info.Leaderless++
+					}
+					if len(p.ISR) < len(p.Replicas) {
+						info.UnderReplicated++
 					}
 				}
-				return e.show(info, func(w io.Writer) {
-					fmt.Fprintf(w, "cluster %s  controller %d\n", session.EscapeControls(info.ClusterID), info.Controller)
-					fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n",
-						ops.FormatCount(info.Brokers, "broker"), ops.FormatCount(info.Topics, "topic"),
-						ops.FormatCount(info.Partitions, "partition"), info.Leaderless, info.UnderReplicated)
-					featureTable(features).writeOr(w)
-				})
+			}
+			return a.show(info, func(w io.Writer) {
+				fmt.Fprintf(w, "cluster %s  controller %d\n", session.EscapeControls(info.ClusterID), info.Controller)
+				fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n",
+					ops.FormatCount(info.Brokers, "broker"), ops.FormatCount(info.Topics, "topic"),
+					ops.FormatCount(info.Partitions, "partition"), info.Leaderless, info.UnderReplicated)
+				featureTable(features).writeOr(w)
 			})
 		},
 	}
@@ -110,7 +108,7 @@ func (a *admin) features(ctx context.Context) ([]featureRange, error) {
 func clusterBrokersCommand() *command {
 	return &command{
 		name: "brokers", summary: "List brokers, with the number of their partitions",
-		run: func(e *env, _ []string) error {
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
 			type row struct {
 				ID         int32  `json:"id"`
 				Host       string `json:"host"`
@@ -121,42 +119,40 @@ func clusterBrokersCommand() *command {
 				Replicas   int    `json:"replicas"`
 				InSync     int    `json:"inSync"`
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				m, err := a.Cluster().NewestTopics(ctx)
-				if err != nil {
-					return err
-				}
-				leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
-				for _, t := range m.Topics {
-					for _, p := range t.Partitions {
-						leads[p.Leader]++
-						for _, b := range p.Replicas {
-							replicas[b]++
-						}
-						for _, b := range p.ISR {
-							inSync[b]++
-						}
+			m, err := a.Cluster().NewestTopics(ctx)
+			if err != nil {
+				return err
+			}
+			leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
+			for _, t := range m.Topics {
+				for _, p := range t.Partitions {
+					leads[p.Leader]++
+					for _, b := range p.Replicas {
+						replicas[b]++
+					}
+					for _, b := range p.ISR {
+						inSync[b]++
 					}
 				}
-				slices.SortFunc(m.Brokers, func(a, b kmsg.MetadataResponseBroker) int { return int(a.NodeID) - int(b.NodeID) })
-				rows := []row{}
-				t := newTable(">ID", "HOST", ">PORT", "RACK", "CONTROLLER", ">LEADS", ">REPLICAS", ">IN SYNC")
-				for _, b := range m.Brokers {
-					r := row{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: "", Controller: b.NodeID == m.ControllerID,
-						Leads: leads[b.NodeID], Replicas: replicas[b.NodeID], InSync: inSync[b.NodeID]}
-					if b.Rack != nil {
-						r.Rack = *b.Rack
-					}
-					rows = append(rows, r)
-					controller := ""
-					if r.Controller {
-						controller = "yes"
-					}
-					t.addRow(formatNumber(r.ID), r.Host, formatNumber(r.Port), session.TextOrDash(r.Rack),
-						session.TextOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
+			}
+			slices.SortFunc(m.Brokers, func(a, b kmsg.MetadataResponseBroker) int { return int(a.NodeID) - int(b.NodeID) })
+			rows := []row{}
+			t := newTable(">ID", "HOST", ">PORT", "RACK", "CONTROLLER", ">LEADS", ">REPLICAS", ">IN SYNC")
+			for _, b := range m.Brokers {
+				r := row{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: "", Controller: b.NodeID == m.ControllerID,
+					Leads: leads[b.NodeID], Replicas: replicas[b.NodeID], InSync: inSync[b.NodeID]}
+				if b.Rack != nil {
+					r.Rack = *b.Rack
 				}
-				return e.show(rows, t.writeTo)
-			})
+				rows = append(rows, r)
+				controller := ""
+				if r.Controller {
+					controller = "yes"
+				}
+				t.addRow(formatNumber(r.ID), r.Host, formatNumber(r.Port), session.TextOrDash(r.Rack),
+					session.TextOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
+			}
+			return a.show(rows, t.writeTo)
 		},
 	}
 }
@@ -173,7 +169,7 @@ func clusterLogDirsCommand() *command {
 			f.SetCompletion("topic")
 			f.Bool(&partitions, "partitions", 0, "list the partitions, largest first, in place of the topics")
 		},
-		run: func(e *env, _ []string) error {
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
 			type replica struct {
 				Topic     string `json:"topic"`
 				Partition int32  `json:"partition"`
@@ -190,58 +186,56 @@ func clusterLogDirsCommand() *command {
 				Error       string    `json:"error,omitempty"`
 				Replicas    []replica `json:"replicas"`
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				var set kadm.TopicsSet
-				if len(topics) > 0 {
-					var err error
-					if set, err = planning.PartitionsOf(ctx, a.Admin, topics); err != nil {
-						return err
-					}
-				}
-				described := kadm.DescribedAllLogDirs{}
+			var set kadm.TopicsSet
+			if len(topics) > 0 {
 				var err error
-				if broker >= 0 {
-					described[broker], err = a.DescribeBrokerLogDirs(ctx, broker, set)
-				} else {
-					described, err = a.DescribeAllLogDirs(ctx, set)
+				if set, err = planning.PartitionsOf(ctx, a.Admin, topics); err != nil {
+					return err
 				}
-				if err != nil {
-					return session.WrapFailure(err, "cannot read log directories")
+			}
+			described := kadm.DescribedAllLogDirs{}
+			var err error
+			if broker >= 0 {
+				described[broker], err = a.DescribeBrokerLogDirs(ctx, broker, set)
+			} else {
+				described, err = a.DescribeAllLogDirs(ctx, set)
+			}
+			if err != nil {
+				return session.WrapFailure(err, "cannot read log directories")
+			}
+			dirs := []dir{}
+			described.Each(func(d kadm.DescribedLogDir) {
+				out := dir{Broker: d.Broker, Dir: d.Dir, SizeBytes: d.Size(), TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Error: "", Replicas: []replica{}}
+				if d.Err != nil {
+					out.Error = d.Err.Error()
 				}
-				dirs := []dir{}
-				described.Each(func(d kadm.DescribedLogDir) {
-					out := dir{Broker: d.Broker, Dir: d.Dir, SizeBytes: d.Size(), TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Error: "", Replicas: []replica{}}
-					if d.Err != nil {
-						out.Error = d.Err.Error()
-					}
-					for _, p := range d.Topics.Sorted() {
-						out.Replicas = append(out.Replicas, replica{Topic: p.Topic, Partition: p.Partition, SizeBytes: p.Size, OffsetLag: p.OffsetLag, Future: p.IsFuture})
-					}
-					dirs = append(dirs, out)
-				})
-				slices.SortFunc(dirs, func(a, b dir) int {
-					return comparePartitions("", a.Broker, "", b.Broker)*2 + strings.Compare(a.Dir, b.Dir)
-				})
-				t := newTable(">BROKER", "DIRECTORY", ">REPLICAS", ">SIZE", ">FREE", ">OF", "STATE")
-				for _, d := range dirs {
-					state := "ok"
-					if d.Error != "" {
-						state = d.Error
-					}
-					t.addRow(formatNumber(d.Broker), d.Dir, formatNumber(len(d.Replicas)), formatSize(d.SizeBytes), formatSize(d.UsableBytes), formatSize(d.TotalBytes), state)
+				for _, p := range d.Topics.Sorted() {
+					out.Replicas = append(out.Replicas, replica{Topic: p.Topic, Partition: p.Partition, SizeBytes: p.Size, OffsetLag: p.OffsetLag, Future: p.IsFuture})
 				}
-				each := topicSizesTable(described)
-				if partitions {
-					each = newTable(">BROKER", "DIRECTORY", "TOPIC", ">PARTITION", ">SIZE", ">LAG", "")
-					for _, d := range dirs {
-						for _, r := range slices.SortedStableFunc(slices.Values(d.Replicas), func(a, b replica) int { return cmp.Compare(b.SizeBytes, a.SizeBytes) }) {
-							each.addRow(formatNumber(d.Broker), d.Dir, r.Topic, formatNumber(r.Partition), formatSize(r.SizeBytes), formatNumber(r.OffsetLag),
-								textIf(r.Future, "moving here"))
-						}
-					}
-				}
-				return e.show(dirs, asSections([]*table{t, each}, (*table).writeTo))
+				dirs = append(dirs, out)
 			})
+			slices.SortFunc(dirs, func(a, b dir) int {
+				return comparePartitions("", a.Broker, "", b.Broker)*2 + strings.Compare(a.Dir, b.Dir)
+			})
+			t := newTable(">BROKER", "DIRECTORY", ">REPLICAS", ">SIZE", ">FREE", ">OF", "STATE")
+			for _, d := range dirs {
+				state := "ok"
+				if d.Error != "" {
+					state = d.Error
+				}
+				t.addRow(formatNumber(d.Broker), d.Dir, formatNumber(len(d.Replicas)), formatSize(d.SizeBytes), formatSize(d.UsableBytes), formatSize(d.TotalBytes), state)
+			}
+			each := topicSizesTable(described)
+			if partitions {
+				each = newTable(">BROKER", "DIRECTORY", "TOPIC", ">PARTITION", ">SIZE", ">LAG", "")
+				for _, d := range dirs {
+					for _, r := range slices.SortedStableFunc(slices.Values(d.Replicas), func(a, b replica) int { return cmp.Compare(b.SizeBytes, a.SizeBytes) }) {
+						each.addRow(formatNumber(d.Broker), d.Dir, r.Topic, formatNumber(r.Partition), formatSize(r.SizeBytes), formatNumber(r.OffsetLag),
+							textIf(r.Future, "moving here"))
+					}
+				}
+			}
+			return a.show(dirs, asSections([]*table{t, each}, (*table).writeTo))
 		},
 	}
 }
@@ -269,37 +263,35 @@ func clusterAPIVersionsCommand() *command {
 		flags: func(f *cmdline.FlagSet) {
 			f.Int32(&broker, "broker", 0, "ID", "id of the broker to query (default: any)")
 		},
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				req := ops.APIVersionsRequest()
-				var resp kmsg.Response
-				var err error
-				if broker >= 0 {
-					resp, err = a.broker(int(broker)).Request(ctx, req)
-				} else {
-					resp, err = a.Raw.Request(ctx, req)
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			req := ops.APIVersionsRequest()
+			var resp kmsg.Response
+			var err error
+			if broker >= 0 {
+				resp, err = a.broker(int(broker)).Request(ctx, req)
+			} else {
+				resp, err = a.Raw.Request(ctx, req)
+			}
+			if err != nil {
+				return session.WrapFailure(err, "cannot read API versions")
+			}
+			type row struct {
+				Key  int16  `json:"key"`
+				Name string `json:"name"`
+				Min  int16  `json:"min"`
+				Max  int16  `json:"max"`
+			}
+			rows := []row{}
+			t := newTable(">KEY", "API", ">MIN", ">MAX")
+			for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
+				r := row{Key: k.ApiKey, Name: kmsg.NameForKey(k.ApiKey), Min: k.MinVersion, Max: k.MaxVersion}
+				if k.ApiKey == protocol.KeyAdmin {
+					r.Name = protocol.APIName(k.ApiKey)
 				}
-				if err != nil {
-					return session.WrapFailure(err, "cannot read API versions")
-				}
-				type row struct {
-					Key  int16  `json:"key"`
-					Name string `json:"name"`
-					Min  int16  `json:"min"`
-					Max  int16  `json:"max"`
-				}
-				rows := []row{}
-				t := newTable(">KEY", "API", ">MIN", ">MAX")
-				for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
-					r := row{Key: k.ApiKey, Name: kmsg.NameForKey(k.ApiKey), Min: k.MinVersion, Max: k.MaxVersion}
-					if k.ApiKey == protocol.KeyAdmin {
-						r.Name = protocol.APIName(k.ApiKey)
-					}
-					rows = append(rows, r)
-					t.addRow(formatNumber(r.Key), r.Name, formatNumber(r.Min), formatNumber(r.Max))
-				}
-				return e.show(rows, t.writeTo)
-			})
+				rows = append(rows, r)
+				t.addRow(formatNumber(r.Key), r.Name, formatNumber(r.Min), formatNumber(r.Max))
+			}
+			return a.show(rows, t.writeTo)
 		},
 	}
 }
@@ -310,43 +302,41 @@ func clusterProducersCommand() *command {
 	return &command{
 		name: "producers", args: "TOPIC[:0,3]...", minArgs: 1, maxArgs: -1, summary: "Show recent idempotent and transactional producers of topics",
 		complete: []string{"topic"},
-		run: func(e *env, args []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				set, err := planning.PartitionsOf(ctx, a.Admin, args)
-				if err != nil {
-					return err
+		runConnected: func(ctx context.Context, a *admin, args []string) error {
+			set, err := planning.PartitionsOf(ctx, a.Admin, args)
+			if err != nil {
+				return err
+			}
+			described, err := a.DescribeProducers(ctx, set)
+			if err != nil && len(described) == 0 {
+				return session.WrapFailure(err, "cannot describe producers")
+			}
+			type row struct {
+				Topic            string `json:"topic"`
+				Partition        int32  `json:"partition"`
+				ProducerID       int64  `json:"producerId"`
+				ProducerEpoch    int16  `json:"producerEpoch"`
+				LastSequence     int32  `json:"lastSequence"`
+				LastTimestamp    int64  `json:"lastTimestamp"`
+				CoordinatorEpoch int32  `json:"coordinatorEpoch"`
+				TxnStartOffset   int64  `json:"txnStartOffset"` // -1 if no transaction is open
+			}
+			rows, errs := []row{}, []error{}
+			t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">EPOCH", ">LAST SEQUENCE", "LAST WRITE", ">OPEN TXN FROM")
+			for _, p := range described.SortedPartitions() {
+				if p.Err != nil {
+					errs = append(errs, session.WrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition))
+					continue
 				}
-				described, err := a.DescribeProducers(ctx, set)
-				if err != nil && len(described) == 0 {
-					return session.WrapFailure(err, "cannot describe producers")
+				for _, d := range p.ActiveProducers.Sorted() {
+					r := row{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
+						LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp, CoordinatorEpoch: d.CoordinatorEpoch, TxnStartOffset: d.CurrentTxnStartOffset}
+					rows = append(rows, r)
+					t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch),
+						formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
 				}
-				type row struct {
-					Topic            string `json:"topic"`
-					Partition        int32  `json:"partition"`
-					ProducerID       int64  `json:"producerId"`
-					ProducerEpoch    int16  `json:"producerEpoch"`
-					LastSequence     int32  `json:"lastSequence"`
-					LastTimestamp    int64  `json:"lastTimestamp"`
-					CoordinatorEpoch int32  `json:"coordinatorEpoch"`
-					TxnStartOffset   int64  `json:"txnStartOffset"` // -1 if no transaction is open
-				}
-				rows, errs := []row{}, []error{}
-				t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">EPOCH", ">LAST SEQUENCE", "LAST WRITE", ">OPEN TXN FROM")
-				for _, p := range described.SortedPartitions() {
-					if p.Err != nil {
-						errs = append(errs, session.WrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition))
-						continue
-					}
-					for _, d := range p.ActiveProducers.Sorted() {
-						r := row{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
-							LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp, CoordinatorEpoch: d.CoordinatorEpoch, TxnStartOffset: d.CurrentTxnStartOffset}
-						rows = append(rows, r)
-						t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch),
-							formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
-					}
-				}
-				return e.showPartial(rows, t.writeTo, len(rows), errors.Join(errs...))
-			})
+			}
+			return a.showPartial(rows, t.writeTo, len(rows), errors.Join(errs...))
 		},
 	}
 }

@@ -8,17 +8,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func clusterCloseCommand() *command {
-	var execute bool
 	return &command{
 		name: "close-to-apache", summary: "Close a cluster on ZooKeeper to Apache Kafka's brokers, and turn on more features",
 		detail: `
@@ -27,33 +26,29 @@ tenants, old passwords, and replica streams. No broker needs a restart.
 This cannot be undone: you can no longer roll a broker back to Apache Kafka. Apache Kafka's tools still work.
 All brokers must run Barnabas, and each broker that has a replica must be online. Without --execute, the command only
 checks that.`,
-		flags: func(f *cmdline.FlagSet) {
-			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-		},
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				changes, err := a.closeToApache(ctx, execute)
-				if err != nil {
-					return err
-				}
-				if err := e.show(changes, func(w io.Writer) { writeFeatureChanges(w, changes) }); err != nil {
-					return err
-				}
-				if execute || len(changes) == 0 {
-					fmt.Fprintln(e.Stderr, "the cluster is closed: no broker can be rolled back to Apache Kafka")
-					return nil
-				}
-				fmt.Fprintln(e.Stderr, "all brokers run Barnabas; closing cannot be undone, and prevents a rollback to Apache Kafka")
-				fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+		previews: true,
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			changes, err := a.closeToApache(ctx)
+			if err != nil {
+				return err
+			}
+			if err := a.show(changes, func(w io.Writer) { writeFeatureChanges(w, changes) }); err != nil {
+				return err
+			}
+			if a.execute || len(changes) == 0 {
+				fmt.Fprintln(a.Stderr, "the cluster is closed: no broker can be rolled back to Apache Kafka")
 				return nil
-			})
+			}
+			fmt.Fprintln(a.Stderr, "all brokers run Barnabas; closing cannot be undone, and prevents a rollback to Apache Kafka")
+			fmt.Fprintln(a.Stderr, PreviewNote)
+			return nil
 		},
 	}
 }
 
 // closeToApache finalizes the features of a closed cluster, and waits until all brokers have them. It returns the changes, which
 // are none if the cluster was closed before.
-func (a *admin) closeToApache(ctx context.Context, execute bool) ([]ops.FeatureChange, error) {
+func (a *admin) closeToApache(ctx context.Context) ([]ops.FeatureChange, error) {
 	brokers, err := a.versionsOfNodes(ctx)
 	if err != nil {
 		return nil, err
@@ -81,7 +76,7 @@ func (a *admin) closeToApache(ctx context.Context, execute bool) ([]ops.FeatureC
 		}
 	}
 	changes := effectiveFeatureChanges(features, wanted)
-	if err := ops.UpdateFeatures(ctx, a.AsClient(), changes, !execute); err != nil || !execute {
+	if err := ops.UpdateFeatures(ctx, a.AsClient(), changes, !a.execute); err != nil || !a.execute {
 		return changes, err
 	}
 	for {

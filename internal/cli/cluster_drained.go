@@ -44,7 +44,7 @@ func (a *admin) updateDrainedForTask(ctx context.Context, s *ops.State, task *re
 			return false, err
 		}
 		if !known {
-			fmt.Fprintln(a.env.Stderr, "barnabas: warning: this cluster does not remember drained brokers, "+
+			fmt.Fprintln(a.Stderr, "barnabas: warning: this cluster does not remember drained brokers, "+
 				"and may give them new partitions: drain all brokers that you want to remove in one command")
 		}
 		changed = known
@@ -59,7 +59,7 @@ func (a *admin) updateDrainedForTask(ctx context.Context, s *ops.State, task *re
 		if _, err := a.updateDrainedList(ctx, kmsg.IncrementalAlterConfigOpSubtract, back); err != nil {
 			return changed, err
 		}
-		fmt.Fprintf(a.env.Stderr, "no longer drained: %s\n", formatNumbers(back))
+		fmt.Fprintf(a.Stderr, "no longer drained: %s\n", formatNumbers(back))
 	}
 	return changed, nil
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"slices"
 
@@ -27,16 +26,15 @@ type election struct {
 }
 
 func clusterElectCommand() *command {
-	var execute, unclean bool
+	var unclean bool
 	return &command{
-		name: "elect", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Elect preferred leaders, or out-of-sync leaders for offline partitions",
+		name: "elect", previews: true, args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Elect preferred leaders, or out-of-sync leaders for offline partitions",
 		detail: `
 Without --execute it only shows what it would do. Use --unclean for partitions that are offline because all in-sync
 replicas are permanently lost: an out-of-sync replica becomes the leader, and the records that it lacks are lost.`,
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&unclean, "unclean", 0, "elect replicas that are not in sync, for partitions without a leader; loses records")
-			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, topics []string) error {
 			if unclean && len(topics) == 0 {
@@ -55,7 +53,7 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 				if unclean {
 					elections = planUncleanElections(s, chosen, describeOffline(ctx, a, chosen))
 				}
-				if execute {
+				if e.execute {
 					kind := electPreferred
 					if unclean {
 						kind = electUnclean
@@ -64,14 +62,11 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 						return err
 					}
 				}
-				err = e.show(elections, func(w io.Writer) { writeElections(w, elections) })
-				if err == nil && !execute && len(elections) > 0 {
-					if unclean {
-						fmt.Fprintln(e.Stderr, "warning: the records that a new leader lacks are lost")
-					}
-					fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+				var warnings []string
+				if unclean && !e.execute {
+					warnings = append(warnings, "warning: the records that a new leader lacks are lost")
 				}
-				return err
+				return e.showChange(elections, func(w io.Writer) { writeElections(w, elections) }, len(elections) > 0, warnings...)
 			})
 		},
 	}

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -18,9 +17,9 @@ import (
 )
 
 func clusterFeaturesCommand() *command {
-	var execute, latest bool
+	var latest bool
 	return &command{
-		name: "features", controllers: true, args: "[FEATURE=LEVEL...]", maxArgs: -1,
+		name: "features", previews: true, controllers: true, args: "[FEATURE=LEVEL...]", maxArgs: -1,
 		summary: "Show the cluster's features, or raise or lower them after all nodes have been upgraded",
 		detail: `
 You can downgrade Barnabas to the previous version as long as the feature levels have not been raised. Raising
@@ -29,10 +28,9 @@ controller to validate the change, and shows which levels cannot be lowered agai
 Without arguments, it lists the current levels.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&latest, "latest", 0, "raise each feature to the highest level that all brokers support")
-			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, args []string) error {
-			if !latest && !execute && len(args) == 0 {
+			if !latest && !e.execute && len(args) == 0 {
 				return e.withAdmin(func(ctx context.Context, a *admin) error {
 					features, err := a.features(ctx)
 					if err != nil {
@@ -60,20 +58,16 @@ Without arguments, it lists the current levels.`,
 				}
 				changes := effectiveFeatureChanges(features, wanted)
 				if len(changes) > 0 {
-					if err := ops.UpdateFeatures(ctx, a.AsClient(), changes, !execute); err != nil {
+					if err := ops.UpdateFeatures(ctx, a.AsClient(), changes, !e.execute); err != nil {
 						return err
 					}
 				}
-				err = e.show(changes, func(w io.Writer) { writeFeatureChanges(w, changes) })
-				raisesLevel := slices.ContainsFunc(changes, func(c ops.FeatureChange) bool { return c.Name == metadata.LevelFeature })
-				if err == nil && raisesLevel {
-					fmt.Fprintf(e.Stderr, "raising %s prevents a rollback: versions of Barnabas without the new level "+
-						"cannot start in this cluster\n", metadata.LevelFeature)
+				var warnings []string
+				if slices.ContainsFunc(changes, func(c ops.FeatureChange) bool { return c.Name == metadata.LevelFeature }) {
+					warnings = append(warnings, "raising "+metadata.LevelFeature+" prevents a rollback: versions of Barnabas without the new level "+
+						"cannot start in this cluster")
 				}
-				if err == nil && !execute && len(changes) > 0 {
-					fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-				}
-				return err
+				return e.showChange(changes, func(w io.Writer) { writeFeatureChanges(w, changes) }, len(changes) > 0, warnings...)
 			})
 		},
 	}
@@ -104,7 +98,7 @@ type commonFeature struct {
 
 // versionsOfNodes returns the ApiVersions response of every broker or, with --bootstrap-controller, of the active controller.
 func (a *admin) versionsOfNodes(ctx context.Context) (responses []*kmsg.ApiVersionsResponse, err error) {
-	if a.env.Controllers != "" {
+	if a.Controllers != "" {
 		resp, err := ops.Request[*kmsg.ApiVersionsResponse](ctx, a.Admin, ops.APIVersionsRequest())
 		return append(responses, resp), session.WrapFailure(err, "cannot read the features of the controller")
 	}

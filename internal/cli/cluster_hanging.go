@@ -24,8 +24,8 @@ import (
 
 // hangingTxnOptions are the flags of `cluster hanging-transactions`.
 type hangingTxnOptions struct {
-	commit, abort, execute bool
-	producer               int64 // -1 for all
+	commit, abort bool
+	producer      int64 // -1 for all
 }
 
 // hangingTxnRow is a hanging transaction in the output.
@@ -44,18 +44,17 @@ A hanging transaction stops readers of committed records (KIP-664). The command 
 ends a transaction that one of them has open. The cluster does not know which outcome is right: --commit shows the records
 to readers, and --abort hides them for good. Without --execute it only shows what it would do. It needs Read on the topics,
 Describe on __transaction_state and on all transactional ids, and for --execute Alter on the cluster.`,
-		complete: []string{"topic"},
+		complete: []string{"topic"}, previews: true,
 		flags: func(f *cmdline.FlagSet) {
 			f.Int64(&o.producer, "producer", 0, "ID", "only the transactions of this producer id")
 			f.Bool(&o.commit, "commit", 0, "commit them: readers of committed records get their records")
 			f.Bool(&o.abort, "abort", 0, "abort them: readers of committed records never get their records")
-			f.Bool(&o.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, topics []string) error {
 			switch ends := o.commit || o.abort; {
 			case o.commit && o.abort:
 				return cmdline.Usagef("--commit and --abort exclude each other")
-			case o.execute && !ends:
+			case e.execute && !ends:
 				return cmdline.Usagef("--execute requires --commit or --abort")
 			case ends && len(topics) == 0:
 				return cmdline.Usagef("--commit and --abort need the topics whose transactions they end")
@@ -96,13 +95,13 @@ func (o *hangingTxnOptions) run(ctx context.Context, a *admin, topics []string) 
 		} else if o.abort {
 			row.Outcome = "abort"
 		}
-		if o.execute {
+		if a.execute {
 			err := a.endHangingTransaction(ctx, f.Transaction, o.commit)
 			row.Ended, errs = err == nil, append(errs, err)
 		}
 		rows = append(rows, row)
 	}
-	shown := a.env.show(rows, func(w io.Writer) { o.write(w, rows) })
+	shown := a.show(rows, func(w io.Writer) { writeHangingTransactions(w, rows, a.execute) })
 	if len(topics) == 0 {
 		errs = append(errs, a.checkSeesAllTopics(ctx))
 	}
@@ -119,7 +118,7 @@ func (a *admin) checkSeesAllTopics(ctx context.Context) error {
 		Advice: "Allow Read on all topics, or name the topics."}
 }
 
-func (o *hangingTxnOptions) write(w io.Writer, rows []hangingTxnRow) {
+func writeHangingTransactions(w io.Writer, rows []hangingTxnRow, isExecuted bool) {
 	t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">OPEN FROM", "LAST WRITE", "TRANSACTIONAL ID", "ITS LAST STATE", "OUTCOME")
 	for _, r := range rows {
 		outcome := session.TextOrDash(r.Outcome) + textIf(r.Ended, ": done")
@@ -127,7 +126,7 @@ func (o *hangingTxnOptions) write(w io.Writer, rows []hangingTxnRow) {
 			formatTimestamp(r.LastTimestamp), session.TextOrDash(r.TransactionalID), session.TextOrDash(r.State), outcome)
 	}
 	t.writeOr(w, "no transaction hangs")
-	if len(rows) == 0 || o.execute {
+	if len(rows) == 0 || isExecuted {
 		return
 	}
 	next := "add --execute to end them"

@@ -27,24 +27,22 @@ has a high delay at every leader. The command needs Describe on the cluster.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&allAPIs, "all", 0, "show every API, not only the main ones and those with errors; JSON always has all")
 		},
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				brokers, err := a.Cluster().Latencies(ctx)
-				if err != nil {
-					return err
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			brokers, err := a.Cluster().Latencies(ctx)
+			if err != nil {
+				return err
+			}
+			if len(brokers) > 0 && !slices.ContainsFunc(brokers, func(b ops.BrokerLatency) bool { return b.Err == nil }) {
+				return session.WrapFailure(brokers[0].Err, "cannot get the latency of broker %d", brokers[0].Broker)
+			}
+			rows := make([]latencyRow, len(brokers))
+			for i, b := range brokers {
+				rows[i].BrokerLatency = b
+				if b.Err != nil {
+					rows[i].Error = b.Err.Error()
 				}
-				if len(brokers) > 0 && !slices.ContainsFunc(brokers, func(b ops.BrokerLatency) bool { return b.Err == nil }) {
-					return session.WrapFailure(brokers[0].Err, "cannot get the latency of broker %d", brokers[0].Broker)
-				}
-				rows := make([]latencyRow, len(brokers))
-				for i, b := range brokers {
-					rows[i].BrokerLatency = b
-					if b.Err != nil {
-						rows[i].Error = b.Err.Error()
-					}
-				}
-				return e.show(rows, func(w io.Writer) { writeLatencies(w, brokers, allAPIs) })
-			})
+			}
+			return a.show(rows, func(w io.Writer) { writeLatencies(w, brokers, allAPIs) })
 		},
 	}
 }

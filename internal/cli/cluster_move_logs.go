@@ -24,17 +24,15 @@ type logMove struct {
 func clusterMoveLogsCommand() *command {
 	var from, to string
 	var topics []string
-	var execute bool
 	var wait time.Duration
 	return &command{
 		name: "move-logs", args: "BROKER", minArgs: 1, maxArgs: 1, summary: "Move replicas from one log directory of a broker to another, while it runs",
-		detail: "Without --execute it only shows what it would do.",
+		detail: "Without --execute it only shows what it would do.", previews: true,
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&from, "from", 0, "DIR", "log directory to empty")
 			f.String(&to, "to", 0, "DIR", "destination log directory; must be in the broker's log.dirs")
 			f.Strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
 			f.SetCompletion("topic")
-			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.Duration(&wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
 		},
 		run: func(e *env, args []string) error {
@@ -44,7 +42,7 @@ func clusterMoveLogsCommand() *command {
 				return err
 			case from == "" || to == "" || from == to:
 				return cmdline.Usagef("this command needs --from and --to, two directories")
-			case wait > 0 && !execute:
+			case wait > 0 && !e.execute:
 				return cmdline.Usagef("--wait requires --execute")
 			}
 			var moves []logMove
@@ -56,19 +54,19 @@ func clusterMoveLogsCommand() *command {
 				if moves, err = planLogMoves(dirs, from, to, topics); err != nil {
 					return err
 				}
-				if execute && len(moves) > 0 {
-					if err := a.moveLogs(ctx, broker, to, moves); err != nil {
+				if e.execute && len(moves) > 0 {
+					set := kadm.TopicsSet{}
+					for _, m := range moves {
+						set.Add(m.Topic, m.Partition)
+					}
+					if err := a.MoveLogs(ctx, broker, to, set); err != nil {
 						return err
 					}
 				}
-				return e.show(moves, func(w io.Writer) { writeLogMoves(w, moves) })
+				return e.showChange(moves, func(w io.Writer) { writeLogMoves(w, moves) }, len(moves) > 0)
 			})
-			if err != nil || len(moves) == 0 {
+			if err != nil || len(moves) == 0 || !e.execute {
 				return err
-			}
-			if !execute {
-				fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-				return nil
 			}
 			return e.watchLogMoves(broker, to, moves, wait)
 		},
@@ -115,14 +113,6 @@ func writeLogMoves(w io.Writer, moves []logMove) {
 	}
 	t.writeTo(w)
 	fmt.Fprintf(w, "%s, %s to move\n", ops.FormatCount(len(moves), "replica"), formatSize(total))
-}
-
-func (a *admin) moveLogs(ctx context.Context, broker int32, to string, moves []logMove) error {
-	set := kadm.TopicsSet{}
-	for _, m := range moves {
-		set.Add(m.Topic, m.Partition)
-	}
-	return a.MoveLogs(ctx, broker, to, set)
 }
 
 // watchLogMoves waits until the replicas have arrived in the destination directory.

@@ -19,13 +19,11 @@ import (
 
 // reassigner executes reassignment plans. Its fields are the flags that the reassigning commands share.
 type reassigner struct {
-	execute bool
-	wait    time.Duration
-	rate    *int64 // bytes per second; nil leaves the cluster's current limit unchanged
+	wait time.Duration
+	rate *int64 // bytes per second; nil leaves the cluster's current limit unchanged
 }
 
 func (m *reassigner) addFlags(f *cmdline.FlagSet) {
-	f.Bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 	f.Duration(&m.wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
 	f.Add("rate", 0, "SIZE", "with --execute: bytes per second that each broker may copy, such as 50MB; stays in effect; 0 for no limit", func(text string) error {
 		rate, err := strconv.ParseInt(text, 10, 64)
@@ -61,10 +59,10 @@ type replicaTask struct {
 
 // run shows the moves that a task needs and, with --execute, makes them.
 func (m *reassigner) run(e *env, task replicaTask) error {
-	if m.wait > 0 && !m.execute {
+	if m.wait > 0 && !e.execute {
 		return cmdline.Usagef("--wait requires --execute")
 	}
-	if m.rate != nil && !m.execute {
+	if m.rate != nil && !e.execute {
 		return cmdline.Usagef("--rate requires --execute")
 	}
 	var moves []ops.Move
@@ -98,7 +96,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		warnOfUncopyablePartitions(s, e.Stderr, moves)
 		warnOfNoSpareReplica(s, e.Stderr, moves)
 		rejection := checkDiskSpace(s, moves, room)
-		if m.execute && rejection != nil {
+		if e.execute && rejection != nil {
 			return rejection
 		}
 		if m.rate != nil {
@@ -106,7 +104,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 				return err
 			}
 		}
-		if m.execute {
+		if e.execute {
 			changed, err := a.updateDrainedForTask(ctx, s, &task, moves)
 			if err != nil {
 				return err
@@ -126,7 +124,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 			}
 		}
 		elections = task.elections(s, moves)
-		if m.execute {
+		if e.execute {
 			// The elections are for partitions that do not move, so they run even if a move is rejected.
 			reassignErr := a.Cluster().Reassign(ctx, moves)
 			electErr := a.Cluster().Elect(ctx, electPreferred, electedPartitions(elections))
@@ -139,9 +137,9 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 	if err != nil {
 		return err
 	}
-	if !m.execute {
+	if !e.execute {
 		if len(moves)+len(elections) > 0 {
-			fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+			fmt.Fprintln(e.Stderr, PreviewNote)
 		}
 		return nil
 	}

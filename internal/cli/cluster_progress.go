@@ -16,7 +16,7 @@ func (a *admin) setReassignmentRateLimit(ctx context.Context, bytesPerSecond int
 	err := a.SetConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""},
 		ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: ops.ReassignmentRateKey, Value: &value})
 	if err == nil && bytesPerSecond > 0 {
-		fmt.Fprintf(a.env.Stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n",
+		fmt.Fprintf(a.Stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n",
 			formatSize(bytesPerSecond))
 	}
 	return err

@@ -21,29 +21,27 @@ func clusterQuorumCommand() *command {
 		name: "quorum", summary: "Show the nodes that keep the metadata, and which of them leads", controllers: true,
 		detail: `
 With --bootstrap-controller it needs no broker. The exit code is 1 if the quorum has no leader.`,
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				q, err := a.Cluster().Quorum(ctx)
-				if err != nil {
-					return err
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			q, err := a.Cluster().Quorum(ctx)
+			if err != nil {
+				return err
+			}
+			if q == nil {
+				return &session.Failure{What: "the cluster has no quorum of its own: its metadata is in ZooKeeper"}
+			}
+			members := quorumMembers(q)
+			t := newTable(">NODE", "ROLE", "IN SYNC")
+			for _, m := range members {
+				inSync := "-"
+				if m.InSync != nil {
+					inSync = map[bool]string{true: "yes", false: "no"}[*m.InSync]
 				}
-				if q == nil {
-					return &session.Failure{What: "the cluster has no quorum of its own: its metadata is in ZooKeeper"}
-				}
-				members := quorumMembers(q)
-				t := newTable(">NODE", "ROLE", "IN SYNC")
-				for _, m := range members {
-					inSync := "-"
-					if m.InSync != nil {
-						inSync = map[bool]string{true: "yes", false: "no"}[*m.InSync]
-					}
-					t.addRow(formatNumber(m.ID), m.Role, inSync)
-				}
-				if err := e.show(members, t.writeTo); err != nil || q.Leader >= 0 {
-					return err
-				}
-				return &session.Failure{What: "the metadata quorum has no leader", Advice: "A majority of the voters must run and reach each other."}
-			})
+				t.addRow(formatNumber(m.ID), m.Role, inSync)
+			}
+			if err := a.show(members, t.writeTo); err != nil || q.Leader >= 0 {
+				return err
+			}
+			return &session.Failure{What: "the metadata quorum has no leader", Advice: "A majority of the voters must run and reach each other."}
 		},
 	}
 }

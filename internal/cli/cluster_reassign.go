@@ -20,7 +20,7 @@ func clusterReassignCommand() *command {
 	var m reassigner
 	var o reassignOptions
 	return &command{
-		name: "reassign", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Change the replicas or the replication factor of partitions",
+		name: "reassign", previews: true, args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Change the replicas or the replication factor of partitions",
 		detail: `
 Without --execute it only shows what it would do. -o json prints a plan for --from-file and for
 kafka-reassign-partitions.sh. New replicas go to the brokers that have the fewest, in different racks if possible.
@@ -102,13 +102,9 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.S
 	if err != nil {
 		return nil, err
 	}
-	var only []int32
-	for _, item := range cmdline.SplitList(o.brokers) {
-		id, err := cmdline.ParseBrokerID(item)
-		if err != nil {
-			return nil, err
-		}
-		only = append(only, id)
+	only, err := cmdline.ParseBrokerIDs(cmdline.SplitList(o.brokers))
+	if err != nil {
+		return nil, err
 	}
 	var file []ops.Move
 	if o.file != "" {
@@ -119,7 +115,7 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.S
 	return func(s *ops.State) ([]ops.Move, []*ops.Partition, error) {
 		if o.file != "" {
 			moves, err := checkMoves(s, file)
-			return moves, movedPartitions(s, file), err
+			return moves, planning.MovedPartitions(s, file), err
 		}
 		chosen, err := planning.PartitionsNamed(s, topics)
 		switch {
@@ -141,16 +137,6 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.S
 		moves, err := planning.PlanPlacement(s, chosen, int(o.replicas), only)
 		return moves, chosen, err
 	}, nil
-}
-
-// movedPartitions returns the partitions that the moves change.
-func movedPartitions(s *ops.State, moves []ops.Move) (chosen []*ops.Partition) {
-	for i := range moves {
-		if p, known := s.Find(moves[i].Topic, moves[i].Partition); known {
-			chosen = append(chosen, p)
-		}
-	}
-	return chosen
 }
 
 // checkMoves validates the moves from --from-file or --assignment and fills in the current replicas of each partition. It drops
@@ -210,7 +196,7 @@ func clusterDrainCommand() *command {
 	var m reassigner
 	var leaders bool
 	return &command{
-		name: "drain", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Move all replicas of brokers to the others, before they are removed",
+		name: "drain", previews: true, args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Move all replicas of brokers to the others, before they are removed",
 		detail: `
 Without --execute it only shows what it would do. It also works for a broker that is permanently down, because data is
 copied from the in-sync replicas. A drained broker gets no new replicas until a command names it, or until you run
@@ -220,15 +206,9 @@ copied from the in-sync replicas. A drained broker gets no new replicas until a 
 			m.addFlags(f)
 		},
 		run: func(e *env, args []string) error {
-			var ids []int32
-			for _, arg := range args {
-				id, err := cmdline.ParseBrokerID(arg)
-				if err != nil {
-					return err
-				}
-				if !slices.Contains(ids, id) {
-					ids = append(ids, id)
-				}
+			ids, err := cmdline.ParseBrokerIDs(args)
+			if err != nil {
+				return err
 			}
 			if leaders {
 				return m.run(e, replicaTask{
@@ -305,7 +285,7 @@ func clusterBalanceCommand() *command {
 	var m reassigner
 	var leaders, drained bool
 	return &command{
-		name: "balance", summary: "Spread replicas and leaders evenly over all brokers, including new ones",
+		name: "balance", previews: true, summary: "Spread replicas and leaders evenly over all brokers, including new ones",
 		detail: "Without --execute it only shows what it would do. It balances each topic first, then disk usage, then replica counts,\n" +
 			"then the load (what producers have written in the last hour).\nIt never reduces the number of racks that a partition spans.",
 		flags: func(f *cmdline.FlagSet) {

@@ -19,7 +19,7 @@ import (
 )
 
 func clusterRecoverCommand() *command {
-	var execute, rejoin, undo bool
+	var rejoin, undo bool
 	return &command{
 		name: "recover", args: "DIR", minArgs: 1, maxArgs: 1, summary: "Repair the metadata of a stopped node, or recover from it after a majority of voters is lost",
 		detail: `
@@ -31,10 +31,10 @@ and gets the metadata from the cluster at its next start.
 
 If a majority of the voters is permanently lost, look at every remaining node, and recover the one with the highest term
 (in a tie, the highest entry). On all other nodes, run the command with --rejoin before you start them again.`,
+		previews: true,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&rejoin, "rejoin", 0, "discard this node's metadata so that it gets the cluster's; records are kept")
 			f.Bool(&undo, "undo-rejoin", 0, "bring back the discarded metadata of a node that has not reached its cluster since")
-			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, args []string) error {
 			dir := args[0]
@@ -49,23 +49,19 @@ If a majority of the voters is permanently lost, look at every remaining node, a
 				return &session.Failure{What: "cannot read the metadata of this node", Cause: err}
 			}
 			if undo {
-				return undoRejoin(e, dir, rejoin, execute)
+				return undoRejoin(e, dir, rejoin)
 			}
-			r, err := recoverNode(dir, rejoin, execute)
+			r, err := recoverNode(dir, rejoin, e.execute)
 			if err != nil {
 				return err
 			}
-			err = e.show(r, r.writeTo)
-			if err == nil && !execute && r.isPossible() {
-				fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-			}
-			return err
+			return e.showChange(r, r.writeTo, r.isPossible())
 		},
 	}
 }
 
-func undoRejoin(e *env, dir string, rejoin, execute bool) error {
-	if rejoin || !execute {
+func undoRejoin(e *env, dir string, rejoin bool) error {
+	if rejoin || !e.execute {
 		return cmdline.Usagef("--undo-rejoin needs --execute, and cannot be used with --rejoin")
 	}
 	if err := raftstore.UndoDiscard(dir); err != nil {

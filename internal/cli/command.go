@@ -1,11 +1,12 @@
 package cli
 
 import (
-	"strconv"
+	"context"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/spf13/cobra"
+
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 )
 
 // command declares an administration command. It has either subcommands or a run function.
@@ -18,11 +19,15 @@ type command struct {
 	maxArgs int // -1: any number
 	// complete gives the shell completions of each positional argument: "topic" or "group" for names from the cluster,
 	// "profile", or a list of words separated by "|". The last entry also applies to all further arguments.
-	complete    []string
-	flags       func(*cmdline.FlagSet)
-	run         func(*env, []string) error
-	html        bool // it also takes -o html
-	controllers bool // it also takes --bootstrap-controller
+	complete []string
+	flags    func(*cmdline.FlagSet)
+	run      func(*env, []string) error
+	// runConnected takes the place of run in a command that has nothing to check before it connects; see [env.withAdmin].
+	runConnected func(context.Context, *admin, []string) error
+	html         bool // it also takes -o html
+	controllers  bool // it also takes --bootstrap-controller
+	validates    bool // it also takes --validate-only
+	previews     bool // it only shows what it would do, unless it gets the flag --execute; see [env.showChange]
 	// destroys marks a command that can delete what its arguments name, and acts at once. It gets the flag --execute, which a
 	// protected profile requires.
 	destroys bool
@@ -45,7 +50,12 @@ func (c *command) build(s Streams, args []string) *cobra.Command {
 	if c.flags != nil {
 		c.flags(f)
 	}
-	if c.needsExecute != "" {
+	if c.validates {
+		f.Bool(&e.validateOnly, "validate-only", 0, "check only, change nothing")
+	}
+	if c.previews {
+		f.Bool(&e.execute, "execute", 'x', ExecuteUsage)
+	} else if c.needsExecute != "" {
 		f.Bool(&e.execute, "execute", 'x', "needed "+c.needsExecute+textIf(c.destroys, ", and with a protected profile"))
 	} else if c.destroys {
 		f.Bool(&e.execute, "execute", 'x', "needed with a protected profile; otherwise the command also acts without it")
@@ -66,12 +76,7 @@ func (c *command) build(s Streams, args []string) *cobra.Command {
 		cmd.ValidArgsFunction = e.argumentCompleter(c.complete)
 	}
 	cmd.Args = ArgCount(c.minArgs, c.maxArgs)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if flag := cmd.Flags().Lookup("validate-only"); flag != nil {
-			e.validateOnly, _ = strconv.ParseBool(flag.Value.String()) // false if it was not given
-		}
-		return e.run(c, cmd.CommandPath(), args)
-	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return e.run(c, cmd.CommandPath(), args) }
 	return cmd
 }
 

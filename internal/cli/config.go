@@ -16,7 +16,9 @@ import (
 
 func configCommand() *command {
 	return &command{name: "config", summary: "show and change settings of topics, brokers, groups and client metrics", sub: []*command{
-		configListCommand(), configDescribeCommand(), configSetCommand(), configDeleteCommand(),
+		configListCommand(), configDescribeCommand(),
+		configEditCommand("set", "Change settings", kmsg.IncrementalAlterConfigOpSet),
+		configEditCommand("delete", "Reset settings to their defaults", kmsg.IncrementalAlterConfigOpDelete),
 		configEditCommand("append", "Add values to settings that are lists", kmsg.IncrementalAlterConfigOpAppend),
 		configEditCommand("subtract", "Take values out of settings that are lists", kmsg.IncrementalAlterConfigOpSubtract),
 	}}
@@ -143,124 +145,90 @@ func configSourceText(source string) string {
 	return strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(source, "_CONFIG"), "_", " "))
 }
 
-func configSetCommand() *command {
-	return configEditCommand("set", "Change settings", kmsg.IncrementalAlterConfigOpSet)
-}
-
 func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *command {
-	var validateOnly bool
+	isDelete := op == kmsg.IncrementalAlterConfigOpDelete
+	argument := "KEY" + textIf(!isDelete, "=VALUE")
 	return &command{
-		name: name, destroys: true, needsExecute: dropsRecords, controllers: true, args: "TYPE [NAME] KEY=VALUE...", minArgs: 2, maxArgs: -1,
-		summary: summary, detail: configDetail + unitDetail,
-		complete: []string{configTypes, "topic"},
-		flags: func(f *cmdline.FlagSet) {
-			f.Bool(&validateOnly, "validate-only", 0, "check only, change nothing")
-		},
+		name: name, destroys: true, needsExecute: dropsRecords, controllers: true, args: "TYPE [NAME] " + argument + "...", minArgs: 2, maxArgs: -1,
+		summary: summary, detail: configDetail + textIf(!isDelete, unitDetail),
+		complete: []string{configTypes, "topic"}, validates: true,
 		run: func(e *env, args []string) error {
 			kind, resource, rest, err := parseConfigResource(args)
 			if err != nil {
 				return err
 			}
-			if rest, err = convertSettingUnits(rest); err != nil {
-				return err
+			if len(rest) == 0 {
+				return cmdline.Usagef("this command needs %s", argument)
 			}
-			changes, err := cmdline.ConfigChanges(rest, nil)
+			var changes []ops.ConfigChange
+			if isDelete {
+				changes, err = parseConfigChanges(nil, rest)
+			} else {
+				changes, err = parseConfigChanges(rest, nil)
+			}
 			if err != nil {
 				return err
-			}
-			if len(changes) == 0 {
-				return cmdline.Usagef("this command needs KEY=VALUE")
 			}
 			for i := range changes {
 				changes[i].Op = op
 			}
-			return e.changeConfigs(kind, resource, changes, validateOnly)
+			return e.withAdmin(func(ctx context.Context, a *admin) error { return a.changeConfigs(ctx, kind, resource, changes) })
 		},
 	}
 }
 
-func configDeleteCommand() *command {
-	var validateOnly bool
-	return &command{
-		name: "delete", destroys: true, needsExecute: dropsRecords, controllers: true, args: "TYPE [NAME] KEY...", minArgs: 2,
-		maxArgs: -1, summary: "Reset settings to their defaults", detail: configDetail,
-		complete: []string{configTypes, "topic"},
-		flags: func(f *cmdline.FlagSet) {
-			f.Bool(&validateOnly, "validate-only", 0, "check only, change nothing")
-		},
-		run: func(e *env, args []string) error {
-			kind, resource, keys, err := parseConfigResource(args)
-			if err != nil {
-				return err
-			}
-			changes, err := cmdline.ConfigChanges(nil, keys)
-			if err != nil {
-				return err
-			}
-			if len(changes) == 0 {
-				return cmdline.Usagef("this command needs KEY")
-			}
-			return e.changeConfigs(kind, resource, changes, validateOnly)
-		},
+func (a *admin) changeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, name string, changes []ops.ConfigChange) error {
+	plan, err := ops.PlanSettings(ctx, a.AsClient(), ops.EditsOf(kind, []string{name}, changes...), a.validateOnly)
+	if err != nil {
+		return err
 	}
-}
-
-func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes []ops.ConfigChange, validateOnly bool) error {
-	return e.withAdmin(func(ctx context.Context, a *admin) error {
-		plan, err := ops.PlanSettings(ctx, a.AsClient(), ops.EditsOf(kind, []string{name}, changes...), validateOnly)
+	if kind == kmsg.ConfigResourceTypeGroupConfig {
+		warnings, err := a.CheckDeadLetterTopic(ctx, changes)
 		if err != nil {
 			return err
 		}
-		if kind == kmsg.ConfigResourceTypeGroupConfig {
-			warnings, err := a.CheckDeadLetterTopic(ctx, changes)
-			if err != nil {
-				return err
-			}
-			e.printWarnings(warnings)
-		}
-		if _, err := a.executeSettings(ctx, plan.Plan, plan.Loss); err != nil {
-			return err
-		}
-		verb := "changed "
-		if validateOnly {
-			verb = "could change "
-		}
-		var keys []string
-		for _, c := range changes {
-			keys = append(keys, c.Key)
-		}
-		type result struct {
-			Changed      []string `json:"changed"`
-			ValidateOnly bool     `json:"validateOnly"`
-			ops.RetentionLoss
-		}
-		return e.reportDone(result{Changed: keys, ValidateOnly: validateOnly, RetentionLoss: plan.Loss},
-			verb+strings.Join(keys, ", ")+" of "+ops.DescribeResource(kind, name))
-	})
+		a.printWarnings(warnings)
+	}
+	if _, err := a.executeSettings(ctx, plan.Plan, plan.Loss); err != nil {
+		return err
+	}
+	verb := "changed "
+	if a.validateOnly {
+		verb = "could change "
+	}
+	var keys []string
+	for _, c := range changes {
+		keys = append(keys, c.Key)
+	}
+	type result struct {
+		Changed      []string `json:"changed"`
+		ValidateOnly bool     `json:"validateOnly"`
+		ops.RetentionLoss
+	}
+	return a.reportDone(result{Changed: keys, ValidateOnly: a.validateOnly, RetentionLoss: plan.Loss},
+		verb+strings.Join(keys, ", ")+" of "+ops.DescribeResource(kind, name))
 }
 
 func configListCommand() *command {
 	return &command{
 		name: "list", summary: "List the resources that can have settings, such as topics and brokers",
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				listed, err := a.ListConfigResources(ctx)
-				if err != nil {
-					return session.WrapFailure(err, "cannot list config resources")
-				}
-				type row struct {
-					Type string `json:"type"`
-					Name string `json:"name"`
-				}
-				rows := []row{}
-				t := newTable("TYPE", "NAME")
-				for _, r := range listed.Sorted() {
-					kind := strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(r.Type.String(), "_CONFIG"), "_", "-"))
-					rows = append(rows, row{kind, r.Name})
-					t.addRow(kind, r.Name)
-				}
-				return e.show(rows, t.writeTo)
-			})
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			listed, err := a.ListConfigResources(ctx)
+			if err != nil {
+				return session.WrapFailure(err, "cannot list config resources")
+			}
+			type row struct {
+				Type string `json:"type"`
+				Name string `json:"name"`
+			}
+			rows := []row{}
+			t := newTable("TYPE", "NAME")
+			for _, r := range listed.Sorted() {
+				kind := strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(r.Type.String(), "_CONFIG"), "_", "-"))
+				rows = append(rows, row{kind, r.Name})
+				t.addRow(kind, r.Name)
+			}
+			return a.show(rows, t.writeTo)
 		},
 	}
 }

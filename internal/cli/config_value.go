@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"strings"
-
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
@@ -11,18 +9,16 @@ import (
 const unitDetail = `
 Durations and sizes may have units: retention.ms=7d, segment.ms=1h30m, segment.bytes=100MB (1 MB is 1024 × 1024 bytes).`
 
-// convertSettingUnits applies [ops.ConvertToSettingUnit] to the value of each KEY=VALUE argument.
-func convertSettingUnits(args []string) ([]string, error) {
-	out := make([]string, len(args))
-	for i, arg := range args {
-		out[i] = arg
-		if key, value, ok := strings.Cut(arg, "="); ok {
-			number, err := ops.ConvertToSettingUnit(key, value)
-			if err != nil {
-				return nil, cmdline.Usagef("%v", err)
-			}
-			out[i] = key + "=" + number
+// parseConfigChanges is [cmdline.ConfigChanges] for values that may have units.
+func parseConfigChanges(set, del []string) ([]ops.ConfigChange, error) {
+	changes, err := cmdline.ConfigChanges(set, del)
+	for _, c := range changes {
+		if c.Value == nil {
+			continue
+		}
+		if *c.Value, err = ops.ConvertToSettingUnit(c.Key, *c.Value); err != nil {
+			return nil, cmdline.Usagef("%v", err)
 		}
 	}
-	return out, nil
+	return changes, err
 }

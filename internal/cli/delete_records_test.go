@@ -44,7 +44,7 @@ func TestRecordsAfterTheTimeAreNotDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	e := &env{Env: &session.Env{Ctx: t.Context(), Stdout: io.Discard, Stderr: io.Discard}, output: "table"}
+	e := &env{Env: &session.Env{Ctx: t.Context(), Stdout: io.Discard, Stderr: io.Discard}, output: "table", execute: true}
 	a := &admin{Admin: ops.NewAdmin(cl, 10*time.Second, nil), env: e}
 	before, err := findNewStarts(t.Context(), a, "t", nil, -1, strconv.FormatInt(at.UnixMilli(), 10))
 	if err != nil {

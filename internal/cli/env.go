@@ -16,16 +16,16 @@ type env struct {
 	*session.Env
 	output string // table or json
 
-	execute, validateOnly bool  // the flags of a command that destroys something; see [command]
+	execute, validateOnly bool  // the flags of a command that changes something; see [command]
 	allowedError          error // is no failure of a plan, because of a flag such as --if-exists
 }
 
 func newEnv(s Streams) *env { return &env{Env: session.NewEnv(s)} }
 
-// admin is an [ops.Admin] with the methods of this package, some of which print.
+// admin is an env with its connection to the cluster.
 type admin struct {
 	*ops.Admin
-	env *env
+	*env
 }
 
 // withAdmin is [session.Env.WithAdmin] for an admin of this package.

@@ -29,7 +29,7 @@ func groupListCommand() *command {
 			f.Strings(&types, "type", 't', "TYPE", "only groups of this type: classic, consumer, share or streams; may be repeated")
 			f.SetCompletion("classic|consumer")
 		},
-		run: func(e *env, _ []string) error {
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
 			type row struct {
 				Group        string `json:"group"`
 				State        string `json:"state"`
@@ -38,25 +38,23 @@ func groupListCommand() *command {
 				Coordinator  int32  `json:"coordinator"`
 				groupLag
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				listed, errs := ops.ListGroups(ctx, a.AsClient(), states, types)
-				if len(errs) == 0 {
-					if err := ops.CheckCoordinators(ctx, a.AsClient()); err != nil {
-						errs = append(errs, err)
-					}
+			listed, errs := ops.ListGroups(ctx, a.AsClient(), states, types)
+			if len(errs) == 0 {
+				if err := ops.CheckCoordinators(ctx, a.AsClient()); err != nil {
+					errs = append(errs, err)
 				}
-				rows := []row{}
-				for i, lag := range a.groupLags(ctx, listed) {
-					g := &listed[i]
-					rows = append(rows, row{Group: g.ID, State: g.State, Type: g.Type, ProtocolType: g.ProtocolType, Coordinator: g.Coordinator.NodeID, groupLag: lag})
-				}
-				t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR", ">LAG", ">LAG-TIME")
-				for _, r := range rows {
-					t.addRow(r.Group, session.TextOrDash(r.State), session.TextOrDash(r.Type), session.TextOrDash(r.ProtocolType), formatNumber(r.Coordinator),
-						r.recordsText(), r.timeText())
-				}
-				return e.showPartial(rows, t.writeTo, len(rows), errors.Join(errs...))
-			})
+			}
+			rows := []row{}
+			for i, lag := range a.groupLags(ctx, listed) {
+				g := &listed[i]
+				rows = append(rows, row{Group: g.ID, State: g.State, Type: g.Type, ProtocolType: g.ProtocolType, Coordinator: g.Coordinator.NodeID, groupLag: lag})
+			}
+			t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR", ">LAG", ">LAG-TIME")
+			for _, r := range rows {
+				t.addRow(r.Group, session.TextOrDash(r.State), session.TextOrDash(r.Type), session.TextOrDash(r.ProtocolType), formatNumber(r.Coordinator),
+					r.recordsText(), r.timeText())
+			}
+			return a.showPartial(rows, t.writeTo, len(rows), errors.Join(errs...))
 		},
 	}
 }
@@ -67,22 +65,20 @@ func groupDeleteCommand() *command {
 		detail: `
 The output has the dropped offsets as group,topic,partition,offset. 'barnabas group reset-offsets GROUP --from-file' takes it.`,
 		complete: []string{"group"},
-		run: func(e *env, groups []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				plan := ops.PlanGroupDeletion(ctx, a.AsClient(), groups...)
-				results, err := plan.Execute(ctx, a.AsClient(), ops.Confirmed)
-				var deleted, lines []string
-				dropped := map[string][]ops.OffsetChange{}
-				for i, g := range plan.Groups {
-					if results[i].Outcome == ops.Done {
-						deleted, dropped[g.ID] = append(deleted, g.ID), g.Offsets
-						lines = append(lines, formatDeletedGroup(g))
-					}
+		runConnected: func(ctx context.Context, a *admin, groups []string) error {
+			plan := ops.PlanGroupDeletion(ctx, a.AsClient(), groups...)
+			results, err := plan.Execute(ctx, a.AsClient(), ops.Confirmed)
+			var deleted, lines []string
+			dropped := map[string][]ops.OffsetChange{}
+			for i, g := range plan.Groups {
+				if results[i].Outcome == ops.Done {
+					deleted, dropped[g.ID] = append(deleted, g.ID), g.Offsets
+					lines = append(lines, formatDeletedGroup(g))
 				}
-				e.printPlanWarnings(slices.DeleteFunc(plan.Warnings, func(w ops.Warning) bool { return dropped[w.Subject] == nil }))
-				e.printOutcomes(results.With(ops.Unknown))
-				return e.showPartial(map[string]any{"deleted": deleted, "offsets": dropped}, asLines(lines...), len(deleted), err)
-			})
+			}
+			a.printPlanWarnings(slices.DeleteFunc(plan.Warnings, func(w ops.Warning) bool { return dropped[w.Subject] == nil }))
+			a.printOutcomes(results.With(ops.Unknown))
+			return a.showPartial(map[string]any{"deleted": deleted, "offsets": dropped}, asLines(lines...), len(deleted), err)
 		},
 	}
 }

@@ -18,24 +18,22 @@ func groupDescribeCommand() *command {
 	return &command{
 		name: "describe", args: "GROUP...", minArgs: 1, maxArgs: -1, summary: "Show a group's state, members, assignments, lag and last changes",
 		complete: []string{"group"},
-		run: func(e *env, groups []string) error {
-			return e.withAdmin(func(_ context.Context, a *admin) error {
-				var described []ops.GroupDescription
-				err := e.forEachGroup(groups, func(ctx context.Context, name string) error {
-					d, err := a.DescribeGroup(ctx, name)
-					if err != nil {
-						return err
-					}
-					a.AddGroupHistory(ctx, &d)
-					a.AddGroupActivity(ctx, &d)
-					described = append(described, d)
-					if d.IsLeftOut {
-						err = &session.Failure{What: "cannot read the last changes of group " + name, Why: d.ChangesError}
-					}
-					return errors.Join(unknownLagFailure(name, d.Offsets), err)
-				})
-				return e.showPartial(described, asSections(described, writeGroupDescription), len(described), err)
+		runConnected: func(_ context.Context, a *admin, groups []string) error {
+			var described []ops.GroupDescription
+			err := a.forEachGroup(groups, func(ctx context.Context, name string) error {
+				d, err := a.DescribeGroup(ctx, name)
+				if err != nil {
+					return err
+				}
+				a.AddGroupHistory(ctx, &d)
+				a.AddGroupActivity(ctx, &d)
+				described = append(described, d)
+				if d.IsLeftOut {
+					err = &session.Failure{What: "cannot read the last changes of group " + name, Why: d.ChangesError}
+				}
+				return errors.Join(unknownLagFailure(name, d.Offsets), err)
 			})
+			return a.showPartial(described, asSections(described, writeGroupDescription), len(described), err)
 		},
 	}
 }
@@ -49,36 +47,34 @@ func groupOffsetsCommand() *command {
 			f.Strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
 			f.SetCompletion("topic")
 		},
-		run: func(e *env, groups []string) error {
-			return e.withAdmin(func(_ context.Context, a *admin) error {
-				type row struct {
-					Group string `json:"group"`
-					ops.GroupOffset
+		runConnected: func(_ context.Context, a *admin, groups []string) error {
+			type row struct {
+				Group string `json:"group"`
+				ops.GroupOffset
+			}
+			rows := []row{}
+			found := map[string]bool{}
+			t := newTable("GROUP", "TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG")
+			err := a.forEachGroup(groups, func(ctx context.Context, group string) error {
+				offsets, err := a.committedOffsets(ctx, group)
+				if err != nil {
+					return err
 				}
-				rows := []row{}
-				found := map[string]bool{}
-				t := newTable("GROUP", "TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG")
-				err := e.forEachGroup(groups, func(ctx context.Context, group string) error {
-					offsets, err := a.committedOffsets(ctx, group)
-					if err != nil {
-						return err
-					}
-					offsets = slices.DeleteFunc(offsets, func(o ops.GroupOffset) bool { return len(topics) > 0 && !slices.Contains(topics, o.Topic) })
-					for _, o := range offsets {
-						found[o.Topic] = true
-						rows = append(rows, row{group, o})
-						t.addRow(group, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
-					}
-					return unknownLagFailure(group, offsets)
-				})
-				missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
-				if len(missing) > 0 && err == nil {
-					ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
-					defer cancel()
-					_, err = a.TopicMetadata(ctx, missing...) // fails if one of the topics does not exist
+				offsets = slices.DeleteFunc(offsets, func(o ops.GroupOffset) bool { return len(topics) > 0 && !slices.Contains(topics, o.Topic) })
+				for _, o := range offsets {
+					found[o.Topic] = true
+					rows = append(rows, row{group, o})
+					t.addRow(group, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
 				}
-				return e.showPartial(rows, t.writeTo, len(rows), err)
+				return unknownLagFailure(group, offsets)
 			})
+			missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
+			if len(missing) > 0 && err == nil {
+				ctx, cancel := context.WithTimeout(a.Ctx, a.Timeout)
+				defer cancel()
+				_, err = a.TopicMetadata(ctx, missing...) // fails if one of the topics does not exist
+			}
+			return a.showPartial(rows, t.writeTo, len(rows), err)
 		},
 	}
 }

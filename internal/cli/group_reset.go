@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -15,15 +14,15 @@ import (
 
 func groupResetCommand() *command {
 	var o struct {
-		topics                     []string
-		allTopics, execute, dryRun bool
-		share, isSeek              bool
+		topics            []string
+		allTopics, dryRun bool
+		share, isSeek     bool
 		planning.ResetOptions
 	}
 	return &command{
 		name: "reset-offsets", args: "GROUP", minArgs: 1, maxArgs: 1, summary: "Move the offsets of a consumer group or a share group without members",
 		detail:   "Without --execute it only shows what it would do. The output of a dry run with -o json can be passed to --from-file.",
-		complete: []string{"group"},
+		complete: []string{"group"}, previews: true,
 		flags: func(f *cmdline.FlagSet) {
 			f.Strings(&o.topics, "topic", 't', "TOPIC[:0,3]", "topic, or some of its partitions; may be repeated")
 			f.SetCompletion("topic")
@@ -46,7 +45,6 @@ func groupResetCommand() *command {
 			f.String(&o.Duration, "by-duration", 0, "DURATION", "reset to the first record that is at most this old, such as 90m or PT1H30M")
 			f.String(&o.File, "from-file", 0, "FILE", "read the new offsets from a file: topic,partition,offset lines, or a JSON plan")
 			f.Bool(&o.share, "share", 0, "if the group does not exist, make it a share group instead of a consumer group")
-			f.Bool(&o.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.Bool(&o.dryRun, "dry-run", 0, "only show what would change (the default)")
 		},
 		run: func(e *env, args []string) error {
@@ -54,7 +52,7 @@ func groupResetCommand() *command {
 				return cmdline.Usagef("this command needs one of --to-earliest, --to-latest, --to-current, " +
 					"--to-offset, --shift-by, --to-datetime, --by-duration and --from-file")
 			}
-			if o.execute && o.dryRun {
+			if e.execute && o.dryRun {
 				return cmdline.Usagef("--execute and --dry-run exclude each other")
 			}
 			o.allTopics = o.allTopics || (o.isSeek && len(o.topics) == 0)
@@ -77,7 +75,7 @@ func groupResetCommand() *command {
 				if o.share {
 					g.Type = ops.ShareGroup
 				}
-				return e.resetOffsets(ctx, a, g, o.topics, o.ResetOptions, o.execute)
+				return a.resetOffsets(ctx, g, o.topics, o.ResetOptions)
 			})
 		},
 	}
@@ -102,11 +100,11 @@ func seekTo(o *planning.ResetOptions, where string) error {
 	return nil
 }
 
-func (e *env) resetOffsets(ctx context.Context, a *admin, g *ops.Group, topics []string, o planning.ResetOptions, execute bool) error {
+func (a *admin) resetOffsets(ctx context.Context, g *ops.Group, topics []string, o planning.ResetOptions) error {
 	if err := ops.RejectMembers(g); err != nil {
 		return err
 	}
-	plan, err := planning.PlanReset(ctx, a.Admin, g, topics, o, e.Stdin)
+	plan, err := planning.PlanReset(ctx, a.Admin, g, topics, o, a.Stdin)
 	if err != nil {
 		return err
 	}
@@ -114,10 +112,9 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, g *ops.Group, topics [
 		return &session.Failure{What: "nothing to reset", Why: "group " + g.ID + " has committed no offsets",
 			Advice: "--topic names topics that the group has not read yet."}
 	}
-	e.printPlanWarnings(plan.Warnings)
-	if !execute {
-		defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-		return e.showOffsetChanges(plan.Changes)
+	a.printPlanWarnings(plan.Warnings)
+	if !a.execute {
+		return a.showChange(plan.Changes, offsetChangeTable(plan.Changes).writeTo, true)
 	}
 	// If only some offsets have moved, the output has those, because it is the only record of where they were.
 	results, err := plan.Execute(ctx, a.AsClient(), ops.Confirmed)
@@ -127,17 +124,14 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, g *ops.Group, topics [
 			moved = append(moved, plan.Changes[i])
 		}
 	}
-	e.printOutcomes(results.With(ops.Unknown))
-	if len(moved) == 0 {
-		return err
-	}
-	return errors.Join(err, e.showOffsetChanges(moved))
+	a.printOutcomes(results.With(ops.Unknown))
+	return a.showPartial(moved, offsetChangeTable(moved).writeTo, len(moved), err)
 }
 
-func (e *env) showOffsetChanges(changes []ops.OffsetChange) error {
+func offsetChangeTable(changes []ops.OffsetChange) *table {
 	t := newTable("TOPIC", ">PARTITION", ">FROM", ">TO", "")
 	for _, c := range changes {
 		t.addRow(c.Topic, formatNumber(c.Partition), session.OrDash(c.From), formatNumber(c.Offset), c.Note)
 	}
-	return e.show(changes, t.writeTo)
+	return t
 }

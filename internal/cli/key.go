@@ -56,17 +56,15 @@ func keyStatusCommand() *command {
 Every node reads its key file again, or runs its key command. The command fails if a node could not start with what it
 has now, or does not respond, or if the cluster has not yet taken the key of its nodes. It also fails until the newest
 checkpoint in the object store has the key in use. It needs Alter and DescribeConfigs on the cluster.`,
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				status, err := a.KeyStatus(ctx)
-				if err != nil {
-					return err
-				}
-				if err := e.show(status, func(w io.Writer) { writeKeyStatus(w, status) }); err != nil {
-					return err
-				}
-				return checkAllHaveKey(status)
-			})
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			status, err := a.KeyStatus(ctx)
+			if err != nil {
+				return err
+			}
+			if err := a.show(status, func(w io.Writer) { writeKeyStatus(w, status) }); err != nil {
+				return err
+			}
+			return checkAllHaveKey(status)
 		},
 	}
 }
@@ -115,7 +113,7 @@ type keyRotation struct {
 func keyRotateCommand() *command {
 	var r keyRotation
 	return &command{
-		name: "rotate", summary: "move the cluster to the first key of its key files, or give a topic a new key",
+		name: "rotate", previews: true, summary: "move the cluster to the first key of its key files, or give a topic a new key",
 		detail: `
 Add a key with 'barnabas key create --add FILE' first, and copy the file to all nodes, which must be running. No record
 is rewritten, and no node is restarted. After an interruption, run the command again. It needs Alter on the cluster, and
@@ -124,32 +122,27 @@ AlterConfigs on the cluster or the topic.`,
 			f.String(&r.Topic, "topic", 0, "TOPIC", "replace the key with which this topic encrypts new records")
 			f.NotEmpty()
 			f.SetCompletion("topic")
-			f.Bool(&r.Executed, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				if r.Topic == "" {
-					status, err := a.KeyStatus(ctx)
-					if err != nil {
-						return err
-					}
-					r.From = status.InUse
-					if r.To, err = status.NextKey(); err != nil {
-						return &session.Failure{What: "cannot rotate the key", Why: err.Error(), Advice: "All nodes must run, " +
-							"and have the same first key. `barnabas key status` lists them, and `barnabas cluster remove` removes one that will not come back."}
-					}
-					if r.DeletedTopics, err = findDeletedWithKeys(ctx, a); err != nil {
-						fmt.Fprintln(e.Stderr, "barnabas: warning:", e.ExplainError(err))
-					}
-				}
-				if err := a.RotateKey(ctx, metadata.KeyRotation{Topic: r.Topic, OperatorKey: r.To, ValidateOnly: !r.Executed}); err != nil {
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			r.Executed = a.execute
+			if r.Topic == "" {
+				status, err := a.KeyStatus(ctx)
+				if err != nil {
 					return err
 				}
-				if !r.Executed {
-					defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+				r.From = status.InUse
+				if r.To, err = status.NextKey(); err != nil {
+					return &session.Failure{What: "cannot rotate the key", Why: err.Error(), Advice: "All nodes must run, " +
+						"and have the same first key. `barnabas key status` lists them, and `barnabas cluster remove` removes one that will not come back."}
 				}
-				return e.show(r, r.writeTo)
-			})
+				if r.DeletedTopics, err = findDeletedWithKeys(ctx, a); err != nil {
+					fmt.Fprintln(a.Stderr, "barnabas: warning:", a.ExplainError(err))
+				}
+			}
+			if err := a.RotateKey(ctx, metadata.KeyRotation{Topic: r.Topic, OperatorKey: r.To, ValidateOnly: !r.Executed}); err != nil {
+				return err
+			}
+			return a.showChange(r, r.writeTo, true)
 		},
 	}
 }

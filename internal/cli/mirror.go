@@ -36,7 +36,7 @@ type mirrorFlags struct {
 func (m *mirrorFlags) addTo(f *cmdline.FlagSet) {
 	m.wait = 5 * time.Minute
 	f.Strings(&m.exclude, "exclude", 0, "TOPIC", "name or pattern of topics to leave out; may be repeated")
-	f.Bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+	f.Bool(&m.execute, "execute", 'x', ExecuteUsage)
 	f.Duration(&m.wait, "wait", 0, "DURATION", "how long to wait for each step")
 }
 
@@ -314,9 +314,8 @@ func mirrorChangeCommand(op metadata.MirrorOp, done, summary string) *command {
 
 func mirrorSchemasCommand() *command {
 	var from, fromConfig, to string
-	var execute bool
 	return &command{
-		name: "schemas", args: "[SUBJECT...]", maxArgs: -1, summary: "copy schemas with their ids from a registry that has Confluent's API",
+		name: "schemas", previews: true, args: "[SUBJECT...]", maxArgs: -1, summary: "copy schemas with their ids from a registry that has Confluent's API",
 		detail: `
 Each SUBJECT is a name or a pattern; the default is all. Nothing is copied if an id or a version means something else
 here. The command copies once: run it again before a promotion. A mirror of the topic _schemas follows all the time.`,
@@ -324,7 +323,6 @@ here. The command copies once: run it again before a promotion. A mirror of the 
 			f.String(&from, "from-registry", 0, "URL", "schema registry of the source")
 			f.String(&fromConfig, "from-config", 0, "FILE", "client properties with the login and the trust store for it")
 			f.String(&to, "registry", 0, "URL", "schema registry of this cluster (default: $BARNABAS_REGISTRY, or the cluster's own)")
-			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, args []string) error {
 			if from == "" {
@@ -341,18 +339,15 @@ here. The command copies once: run it again before a promotion. A mirror of the 
 				return err
 			}
 			defer target.Client.Close()
-			schemas, err := target.CopySchemas(e.Ctx, source, func(subject string) bool { return len(args) == 0 || mirrorapi.Matches(args, subject) }, execute)
+			schemas, err := target.CopySchemas(e.Ctx, source, func(subject string) bool { return len(args) == 0 || mirrorapi.Matches(args, subject) }, e.execute)
 			if err != nil {
 				return backupFailure(err)
-			}
-			if !execute {
-				defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 			}
 			t := newTable("SUBJECT", ">VERSION", ">ID")
 			for _, s := range schemas {
 				t.addRow(s.Subject, formatNumber(s.Version), formatNumber(s.ID))
 			}
-			return e.show(schemas, t.writeTo)
+			return e.showChange(schemas, t.writeTo, true)
 		},
 	}
 }

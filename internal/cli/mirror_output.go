@@ -49,7 +49,7 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 	case obstacle != nil:
 		defer printLine(e.Stderr, "nothing was changed, and --execute would be rejected: %v", obstacle)
 	default:
-		defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+		defer fmt.Fprintln(e.Stderr, PreviewNote)
 	}
 	showErr := e.show(r, func(w io.Writer) {
 		if len(r.TopicStates) > 0 {

@@ -3,12 +3,33 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
+
+// The help of --execute, and the last line of a run without it, for the commands that show a change before they make it.
+const (
+	ExecuteUsage = "make the change; without it the command only shows what it would do"
+	PreviewNote  = "nothing was changed: add --execute to apply"
+)
+
+// showChange shows a change that is made, or its preview. hasWork is false if --execute would change nothing. The warnings follow
+// the text, where a long table cannot hide them.
+func (e *env) showChange(v any, text func(io.Writer), hasWork bool, warnings ...string) error {
+	if err := e.show(v, text); err != nil || !hasWork {
+		return err
+	}
+	asLines(warnings...)(e.Stderr)
+	if !e.execute {
+		fmt.Fprintln(e.Stderr, PreviewNote)
+	}
+	return nil
+}
 
 // checkConfirmed fails if a plan needs a confirmation that the command line lacks. what says what has not happened.
 func (e *env) checkConfirmed(p *ops.Plan, what string) error {
@@ -33,15 +54,27 @@ func (e *env) checkConfirmed(p *ops.Plan, what string) error {
 // executePlan executes a plan, if it has the confirmation that it needs. It prints the warnings but for the kinds that the
 // caller shows in its own way. If only a part is done, it prints the outcome of each effect.
 func (a *admin) executePlan(ctx context.Context, p *ops.Plan, shown ...ops.WarningKind) (ops.Results, error) {
-	if err := a.env.checkConfirmed(p, "nothing was changed"); err != nil {
+	if err := a.checkConfirmed(p, "nothing was changed"); err != nil {
 		return nil, err
 	}
 	results, err := p.Execute(ctx, a.AsClient(), ops.Confirmed)
-	a.env.printPlanWarnings(withoutKinds(p.Warnings, shown...))
-	if err = withoutError(err, a.env.allowedError); err != nil && !a.env.validateOnly {
-		a.env.printOutcomes(results)
+	a.printPlanWarnings(withoutKinds(p.Warnings, shown...))
+	if err = withoutError(err, a.allowedError); err != nil && !a.validateOnly {
+		a.printOutcomes(results)
 	}
 	return results, err
+}
+
+func (e *env) printPlanWarnings(warnings []ops.Warning) {
+	for _, w := range warnings {
+		printLine(e.Stderr, "warning: %s", w.Text)
+	}
+}
+
+func (e *env) printOutcomes(results ops.Results) {
+	for _, line := range results.Lines() {
+		printLine(e.Stderr, "%s", line)
+	}
 }
 
 // withoutKinds leaves out the warnings that a command shows in its own way.

@@ -16,8 +16,6 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-const executeUsage = "make the change; without it the command only shows what it would do"
-
 func remoteCommand() *command {
 	return &command{name: "remote", summary: "manage the object store of tiered storage", sub: []*command{
 		remoteStatusCommand(), remoteTakeOverCommand(), remoteLeaveCommand(), remoteAcceptLossCommand(),
@@ -64,23 +62,21 @@ func remoteStatusCommand() *command {
 		detail: `
 One broker asks its store, and all report their failures. The command fails if the cluster should write to the store and
 cannot, or if consumers stop before lost records. It needs DescribeConfigs on the cluster.`,
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) (err error) {
-				var s remoteStatus
-				if s.RemoteStoreStatus, err = a.RemoteStatus(ctx); err != nil {
-					return err
-				}
-				if s.Losses, err = a.RemoteLosses(ctx); err != nil {
-					return err
-				}
-				if err := s.readFailures(ctx, a); err != nil {
-					return err
-				}
-				if err := e.show(s, s.writeTo); err != nil {
-					return err
-				}
-				return s.failure()
-			})
+		runConnected: func(ctx context.Context, a *admin, _ []string) (err error) {
+			var s remoteStatus
+			if s.RemoteStoreStatus, err = a.RemoteStatus(ctx); err != nil {
+				return err
+			}
+			if s.Losses, err = a.RemoteLosses(ctx); err != nil {
+				return err
+			}
+			if err := s.readFailures(ctx, a); err != nil {
+				return err
+			}
+			if err := a.show(s, s.writeTo); err != nil {
+				return err
+			}
+			return s.failure()
 		},
 	}
 }
@@ -139,33 +135,27 @@ type storeChange struct {
 }
 
 // changeStore runs a command that changes the ownership. explain says what it does to a store in the state before.
-func changeStore(e *env, execute bool, change func(context.Context, *admin) error, explain func(adminapi.RemoteStoreStatus) string) error {
-	return e.withAdmin(func(ctx context.Context, a *admin) error {
-		before, err := a.RemoteStatus(ctx)
-		if err != nil {
-			return err
+func (a *admin) changeStore(ctx context.Context, change func() error, explain func(adminapi.RemoteStoreStatus) string) error {
+	before, err := a.RemoteStatus(ctx)
+	if err != nil {
+		return err
+	}
+	if err := change(); err != nil {
+		return err
+	}
+	return a.showChange(storeChange{before, a.execute}, func(w io.Writer) {
+		if !a.execute {
+			writeStoreStatus(w, before)
+			fmt.Fprintln(w)
 		}
-		if err := change(ctx, a); err != nil {
-			return err
-		}
-		if !execute {
-			defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-		}
-		return e.show(storeChange{before, execute}, func(w io.Writer) {
-			if !execute {
-				writeStoreStatus(w, before)
-				fmt.Fprintln(w)
-			}
-			fmt.Fprintln(w, explain(before))
-		})
-	})
+		fmt.Fprintln(w, explain(before))
+	}, true)
 }
 
 func remoteTakeOverCommand() *command {
-	var execute bool
 	var request adminapi.RemoteTakeOver
 	return &command{
-		name: "take-over", summary: "make this cluster the owner of its brokers' object store",
+		name: "take-over", previews: true, summary: "make this cluster the owner of its brokers' object store",
 		detail: `
 Run it after 'barnabas cluster recover', to end a dispute between two clusters from the same disks, or to begin with
 another store when the old one is lost. All brokers must have the same store. Never run it in a drill. It needs Alter,
@@ -173,12 +163,10 @@ AlterConfigs and DescribeConfigs on the cluster.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&request.Force, "force", 0, "take the store although another cluster has just written a checkpoint")
 			f.Bool(&request.LeaveOutNewer, "leave-out-newer", 0, "take the store although it has newer records that this cluster lacks")
-			f.Bool(&execute, "execute", 'x', executeUsage)
 		},
-		run: func(e *env, _ []string) error {
-			request.ValidateOnly = !execute
-			takeOver := func(ctx context.Context, a *admin) error { return a.TakeOverRemoteStore(ctx, request) }
-			return changeStore(e, execute, takeOver, explainTakeOver)
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			request.ValidateOnly = !a.execute
+			return a.changeStore(ctx, func() error { return a.TakeOverRemoteStore(ctx, request) }, explainTakeOver)
 		},
 	}
 }
@@ -202,19 +190,15 @@ func explainTakeOver(before adminapi.RemoteStoreStatus) string {
 }
 
 func remoteLeaveCommand() *command {
-	var execute bool
 	return &command{
-		name: "leave", summary: "end the cluster's use of its object store",
+		name: "leave", previews: true, summary: "end the cluster's use of its object store",
 		detail: `
 No topic may be tiered. The store need not respond, and nothing in it is deleted. Afterwards, remove
 barnabas.remote.storage.url from the nodes, or set it to an empty store, which the cluster then claims. It needs Alter,
 AlterConfigs and DescribeConfigs on the cluster.`,
-		flags: func(f *cmdline.FlagSet) { f.Bool(&execute, "execute", 'x', executeUsage) },
-		run: func(e *env, _ []string) error {
-			leave := func(ctx context.Context, a *admin) error {
-				return a.LeaveRemoteStore(ctx, adminapi.RemoteLeave{ValidateOnly: !execute})
-			}
-			return changeStore(e, execute, leave, func(adminapi.RemoteStoreStatus) string {
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			leave := func() error { return a.LeaveRemoteStore(ctx, adminapi.RemoteLeave{ValidateOnly: !a.execute}) }
+			return a.changeStore(ctx, leave, func(adminapi.RemoteStoreStatus) string {
 				return "This cluster leaves the store, and writes no more checkpoints and backups. The objects stay until you delete them."
 			})
 		},
@@ -228,33 +212,28 @@ type acceptedLosses struct {
 }
 
 func remoteAcceptLossCommand() *command {
-	var r acceptedLosses
 	return &command{
 		name: "accept-loss", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "let consumers skip records that the object store has lost",
 		detail: `
 This cannot be undone: objects that come back later are deleted. It needs Alter and DescribeConfigs on the cluster, and
 Delete and DescribeConfigs on the topics.`,
-		flags: func(f *cmdline.FlagSet) { f.Bool(&r.Executed, "execute", 'x', executeUsage) },
-		run: func(e *env, topics []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				all, err := a.RemoteLosses(ctx)
-				if err != nil {
+		previews: true,
+		runConnected: func(ctx context.Context, a *admin, topics []string) error {
+			all, err := a.RemoteLosses(ctx)
+			if err != nil {
+				return err
+			}
+			losses := slices.DeleteFunc(all, func(l adminapi.RemoteLoss) bool { return !slices.Contains(topics, l.Topic) })
+			if err := checkTopicsWithoutLosses(ctx, a, topics, losses); err != nil {
+				return err
+			}
+			r := acceptedLosses{Losses: describeLosses(ctx, a, losses), Executed: a.execute}
+			if r.Executed {
+				if err := a.AcceptRemoteLosses(ctx, losses); err != nil {
 					return err
 				}
-				losses := slices.DeleteFunc(all, func(l adminapi.RemoteLoss) bool { return !slices.Contains(topics, l.Topic) })
-				if err := checkTopicsWithoutLosses(ctx, a, topics, losses); err != nil {
-					return err
-				}
-				r.Losses = describeLosses(ctx, a, losses)
-				if r.Executed {
-					if err := a.AcceptRemoteLosses(ctx, losses); err != nil {
-						return err
-					}
-				} else if len(r.Losses) > 0 {
-					defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-				}
-				return e.show(r, r.writeTo)
-			})
+			}
+			return a.showChange(r, r.writeTo, len(r.Losses) > 0)
 		},
 	}
 }
@@ -269,7 +248,7 @@ func describeLosses(ctx context.Context, a *admin, losses []adminapi.RemoteLoss)
 	for _, l := range losses {
 		partitions = append(partitions, protocol.TopicPartition{Topic: l.Topic, Partition: l.Partition})
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(a.env.Timeout/2, ops.BrokerTimeout)) // a lookup among lost records may wait
+	ctx, cancel := context.WithTimeout(ctx, min(a.Timeout/2, ops.BrokerTimeout)) // a lookup among lost records may wait
 	defer cancel()
 	logs, _ := ops.ReadLogFacts(ctx, a.AsClient(), slices.Compact(partitions))
 	for _, l := range losses {
@@ -295,13 +274,12 @@ func checkTopicsWithoutLosses(ctx context.Context, a *admin, topics []string, lo
 }
 
 func (r acceptedLosses) writeTo(w io.Writer) {
-	if len(r.Losses) == 0 {
+	switch {
+	case len(r.Losses) == 0:
 		fmt.Fprintln(w, "no records of these topics are known to be lost")
-		return
-	}
-	if r.Executed {
+	case r.Executed:
 		WriteDropped(w, "consumers now pass over", r.Losses)
-		return
+	default:
+		WriteDropped(w, "consumers would pass over", r.Losses)
 	}
-	WriteDropped(w, "consumers would pass over", r.Losses)
 }

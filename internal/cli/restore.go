@@ -17,7 +17,7 @@ import (
 
 func restoreCommand() *command {
 	var o backup.RestoreOptions
-	var execute, withACLs bool
+	var withACLs bool
 	var replicas int32
 	var registry string
 	var key keyFlags
@@ -30,8 +30,8 @@ restore goes on when it is run again. Offsets start at 0 again, and consumer gro
 keep their ids. If you name topics, ACLs, quotas and broker settings are not restored.
 ` + retentionDetail + `
 A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, can skip restored records.`,
+		previews: true,
 		flags: func(f *cmdline.FlagSet) {
-			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.String(&o.As, "as", 0, "NAME", "restore one topic under this name, without the offsets of its groups")
 			f.NotEmpty()
 			f.Int32(&replicas, "replication-factor", 0, "N", "replication factor of new topics (default: as in the backup)")
@@ -68,25 +68,22 @@ A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, ca
 			if err != nil {
 				return backupFailure(err)
 			}
-			return e.restore(plan, execute, withACLs)
+			return e.restore(plan, withACLs)
 		},
 	}
 }
 
 // restore shows a plan or executes it.
-func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
+func (e *env) restore(plan *backup.Plan, withACLs bool) error {
 	e.printWarnings(plan.Warnings)
 	var unconfirmed error
 	if len(plan.ACLs) > 0 && !withACLs {
 		unconfirmed = &session.Failure{What: "nothing was changed", Why: "the backup has " + ops.FormatCount(len(plan.ACLs), "ACL") + " that the cluster lacks",
 			Advice: "A backup is not signed, so read the list. Then add --acls to create them, or --no-acls to leave them out."}
 	}
-	if !execute || unconfirmed != nil {
-		if err := e.show(plan.Report, func(w io.Writer) { writeRestoreReport(w, &plan.Report, "would restore") }); err != nil || unconfirmed != nil {
-			return errors.Join(err, unconfirmed)
-		}
-		fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-		return nil
+	if !e.execute || unconfirmed != nil {
+		shown := e.showChange(plan.Report, func(w io.Writer) { writeRestoreReport(w, &plan.Report, "would restore") }, unconfirmed == nil)
+		return errors.Join(shown, unconfirmed)
 	}
 	done, err := plan.Execute(e.Ctx)
 	e.printWarnings(done.Warnings)

@@ -12,16 +12,15 @@ import (
 
 func schemaDeleteCommand() *command {
 	var address string
-	var permanent, execute bool
+	var permanent bool
 	return &command{
-		name: "delete", args: "SUBJECT[:VERSION]", minArgs: 1, maxArgs: 1, summary: "Delete all versions of a subject, or one",
+		name: "delete", previews: true, args: "SUBJECT[:VERSION]", minArgs: 1, maxArgs: 1, summary: "Delete all versions of a subject, or one",
 		detail: `
 Records that name a deleted schema can still be decoded. After --permanent they cannot, unless another subject has the
 same schema. If the subject is an alias, the versions of its target are deleted.`,
 		flags: func(f *cmdline.FlagSet) {
 			addRegistryFlag(f, &address)
 			f.Bool(&permanent, "permanent", 0, "remove the schemas for good, also those that were deleted before")
-			f.Bool(&execute, "execute", 'x', executeUsage)
 		},
 		run: func(e *env, args []string) error {
 			subject, version := splitSubjectVersion(args[0])
@@ -31,24 +30,20 @@ same schema. If the subject is an alias, the versions of its target are deleted.
 					return session.WrapFailure(err, "cannot delete %s", args[0])
 				}
 				e.printPlanWarnings(plan.Warnings)
-				if execute {
-					results, err := plan.Execute(ctx, nil, ops.Confirmed)
-					if err != nil {
+				verb := "would delete"
+				if e.execute {
+					if results, err := plan.Execute(ctx, nil, ops.Confirmed); err != nil {
 						e.printOutcomes(results)
 						return err
 					}
-				}
-				versions := plan.Versions
-				verb := "deleted"
-				if !execute {
-					verb = "would delete"
-					defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+					verb = "deleted"
 				}
 				var lines []string
-				for _, v := range versions {
+				for _, v := range plan.Versions {
 					lines = append(lines, fmt.Sprintf("%s version %d of %s%s", verb, v, subject, textIf(permanent, " permanently")))
 				}
-				return e.reportDone(map[string]any{"subject": subject, "versions": versions, "permanent": permanent, "executed": execute}, lines...)
+				result := map[string]any{"subject": subject, "versions": plan.Versions, "permanent": permanent, "executed": e.execute}
+				return e.showChange(result, asLines(lines...), true)
 			})
 		},
 	}

@@ -24,23 +24,21 @@ func tenantListCommand() *command {
 	return &command{
 		name: "list", summary: "List each tenant's prefix, usage and limits",
 		detail: "It needs DescribeConfigs on the cluster, and counts the topics that you may describe.",
-		run: func(e *env, _ []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				all, err := a.Tenants(ctx)
-				if all == nil {
-					return err
+		runConnected: func(ctx context.Context, a *admin, _ []string) error {
+			all, err := a.Tenants(ctx)
+			if all == nil {
+				return err
+			}
+			t := newTable("PREFIX", ">TOPICS", ">PARTITIONS", ">GROUPS", ">STORED", "OTHER RULES")
+			for _, r := range all {
+				use := func(n int64, limit tenant.Limit, format func(int64) string) string {
+					most, isLimited := r.Limits[limit]
+					return format(n) + textIf(isLimited, " of "+format(most))
 				}
-				t := newTable("PREFIX", ">TOPICS", ">PARTITIONS", ">GROUPS", ">STORED", "OTHER RULES")
-				for _, r := range all {
-					use := func(n int64, limit tenant.Limit, format func(int64) string) string {
-						most, isLimited := r.Limits[limit]
-						return format(n) + textIf(isLimited, " of "+format(most))
-					}
-					t.addRow(r.Prefix, use(r.Topics, tenant.MaxTopics, session.OrDash), use(r.Partitions, tenant.MaxPartitions, session.OrDash),
-						use(r.Groups, tenant.MaxGroups, session.OrDash), use(r.StoredBytes, tenant.MaxStoredBytes, formatSize), rulesForEachTopic(r))
-				}
-				return errors.Join(e.show(all, t.writeTo), err)
-			})
+				t.addRow(r.Prefix, use(r.Topics, tenant.MaxTopics, session.OrDash), use(r.Partitions, tenant.MaxPartitions, session.OrDash),
+					use(r.Groups, tenant.MaxGroups, session.OrDash), use(r.StoredBytes, tenant.MaxStoredBytes, formatSize), rulesForEachTopic(r))
+			}
+			return errors.Join(a.show(all, t.writeTo), err)
 		},
 	}
 }

@@ -139,18 +139,16 @@ func tokenRenewCommand() *command {
 			source.addFlags(f)
 			f.Duration(&period, "period", 0, "DURATION", "time from now until the token expires (default: the broker's delegation.token.expiry.time.ms)")
 		},
-		run: func(e *env, args []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				hmac, err := source.find(ctx, e, a, args)
-				if err != nil {
-					return err
-				}
-				at, err := a.RenewToken(ctx, hmac, tokenPeriodMs(period))
-				if err != nil {
-					return err
-				}
-				return e.reportDone(map[string]int64{"expiresMs": at}, "the token expires at "+formatTimestamp(at))
-			})
+		runConnected: func(ctx context.Context, a *admin, args []string) error {
+			hmac, err := source.find(ctx, a.env, a, args)
+			if err != nil {
+				return err
+			}
+			at, err := a.RenewToken(ctx, hmac, tokenPeriodMs(period))
+			if err != nil {
+				return err
+			}
+			return a.reportDone(map[string]int64{"expiresMs": at}, "the token expires at "+formatTimestamp(at))
 		},
 	}
 }

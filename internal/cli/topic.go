@@ -85,14 +85,14 @@ func topicListCommand() *command {
 
 func topicCreateCommand() *command {
 	var o struct {
-		partitions, replicas      int32
-		configs                   []string
-		assignment                string
-		ifNotExists, validateOnly bool
+		partitions, replicas int32
+		configs              []string
+		assignment           string
+		ifNotExists          bool
 	}
 	o.partitions, o.replicas = -1, -1
 	return &command{
-		name: "create", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Create topics",
+		name: "create", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Create topics", validates: true,
 		flags: func(f *cmdline.FlagSet) {
 			f.Int32(&o.partitions, "partitions", 'p', "N", "number of partitions (default: the broker's num.partitions)")
 			f.Int32(&o.replicas, "replicas", 'r', "N", "replication factor (default: default.replication.factor, or up to 3)")
@@ -100,16 +100,15 @@ func topicCreateCommand() *command {
 			f.Strings(&o.configs, "config", 'c', "KEY=VALUE", "a setting of the topic, such as retention.ms=7d; may be repeated")
 			f.String(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each partition, instead of -p and -r")
 			f.Bool(&o.ifNotExists, "if-not-exists", 0, "no error if the topic exists")
-			f.Bool(&o.validateOnly, "validate-only", 0, "check only, create nothing")
 		},
 		run: func(e *env, names []string) error {
-			withNumbers, err := convertSettingUnits(o.configs)
+			settings, err := parseConfigChanges(o.configs, nil)
 			if err != nil {
 				return err
 			}
-			configs, err := cmdline.KeyValues(withNumbers)
-			if err != nil {
-				return err
+			var configs [][2]string
+			for _, s := range settings {
+				configs = append(configs, [2]string{s.Key, *s.Value})
 			}
 			assignment, err := cmdline.ParseAssignments(o.assignment)
 			if err != nil {
@@ -126,7 +125,7 @@ func topicCreateCommand() *command {
 				e.allowedError = kerr.TopicAlreadyExists
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				outcomes, err := a.executePlan(ctx, ops.PlanTopicCreation(topics, o.validateOnly))
+				outcomes, err := a.executePlan(ctx, ops.PlanTopicCreation(topics, e.validateOnly))
 				type result struct {
 					Name              string `json:"name"`
 					ID                string `json:"id,omitempty"`
@@ -143,10 +142,10 @@ func topicCreateCommand() *command {
 					if outcomes[i].Outcome != ops.Done {
 						continue
 					}
-					results = append(results, result{Name: t.Name, ID: ops.FormatTopicID(t.ID), Created: !o.validateOnly,
+					results = append(results, result{Name: t.Name, ID: ops.FormatTopicID(t.ID), Created: !e.validateOnly,
 						Partitions: t.Partitions, ReplicationFactor: t.Replicas})
 					verb := "created topic "
-					if o.validateOnly {
+					if e.validateOnly {
 						verb = "could create topic "
 					}
 					line := verb + t.Name
@@ -163,13 +162,12 @@ func topicCreateCommand() *command {
 
 func topicAlterCommand() *command {
 	var o struct {
-		partitions   int32
-		set, del     []string
-		assignment   string
-		validateOnly bool
+		partitions int32
+		set, del   []string
+		assignment string
 	}
 	return &command{
-		name: "alter", destroys: true, args: "TOPIC...", minArgs: 1, maxArgs: -1,
+		name: "alter", validates: true, destroys: true, args: "TOPIC...", minArgs: 1, maxArgs: -1,
 		needsExecute: dropsRecords + " or adds partitions to a compacted topic with records",
 		summary:      "Add partitions to topics and change their settings",
 		complete:     []string{"topic"},
@@ -178,18 +176,13 @@ func topicAlterCommand() *command {
 			f.String(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each new partition")
 			f.Strings(&o.set, "config", 'c', "KEY=VALUE", "a setting to change, such as retention.ms=7d; may be repeated")
 			f.Strings(&o.del, "delete-config", 'd', "KEY", "a setting to reset to its default; may be repeated")
-			f.Bool(&o.validateOnly, "validate-only", 0, "check only, change nothing")
 		},
 		run: func(e *env, names []string) error {
 			assignment, err := cmdline.ParseAssignments(o.assignment)
 			if err != nil {
 				return err
 			}
-			set, err := convertSettingUnits(o.set)
-			if err != nil {
-				return err
-			}
-			changes, err := cmdline.ConfigChanges(set, o.del)
+			changes, err := parseConfigChanges(o.set, o.del)
 			if err != nil {
 				return err
 			}
@@ -218,11 +211,11 @@ func topicAlterCommand() *command {
 
 // alterTopics adds partitions, and then changes settings. It prints the line of each effect that is done.
 func (a *admin) alterTopics(ctx context.Context, growths []ops.Growth, edits []ops.ConfigEdit, lines []string) error {
-	plan, err := ops.PlanPartitions(ctx, a.AsClient(), growths, a.env.validateOnly)
+	plan, err := ops.PlanPartitions(ctx, a.AsClient(), growths, a.validateOnly)
 	if err != nil {
 		return err
 	}
-	settings, err := ops.PlanSettings(ctx, a.AsClient(), edits, a.env.validateOnly)
+	settings, err := ops.PlanSettings(ctx, a.AsClient(), edits, a.validateOnly)
 	if err != nil {
 		return err
 	}
@@ -237,11 +230,11 @@ func (a *admin) alterTopics(ctx context.Context, growths []ops.Growth, edits []o
 			result.Done = append(result.Done, lines[i])
 		}
 	}
-	if len(result.Done) == 0 || (a.env.validateOnly && err != nil) {
+	if len(result.Done) == 0 || (a.validateOnly && err != nil) {
 		return err
 	}
-	if a.env.validateOnly {
+	if a.validateOnly {
 		result.Done = []string{"all changes are valid; nothing was changed"}
 	}
-	return errors.Join(err, a.env.reportDone(result, result.Done...))
+	return errors.Join(err, a.reportDone(result, result.Done...))
 }

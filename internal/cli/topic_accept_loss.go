@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -20,7 +19,6 @@ type lossResult struct {
 }
 
 func topicAcceptLossCommand() *command {
-	var execute bool
 	return &command{
 		name: "accept-loss", args: "TOPIC[:0,3]...", minArgs: 1, maxArgs: -1, summary: "Let readers pass damaged records of which no replica has a good copy",
 		detail: `
@@ -28,15 +26,11 @@ Shows the offsets that are lost, and whether they may hold a transaction's marke
 replicas give them up, which cannot be undone. A lost marker is written again; if its outcome is not known, it aborts.
 The command fails, and changes nothing, while a replica is down or a repair may still succeed. It needs Describe and
 DescribeConfigs on the cluster and on the topics, and for --execute Alter on the cluster and Delete on the topics.`,
-		complete: []string{"topic"},
-		flags:    func(f *cmdline.FlagSet) { f.Bool(&execute, "execute", 'x', executeUsage) },
-		run: func(e *env, specs []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error { return acceptLoss(ctx, a, specs, execute) })
-		},
+		complete: []string{"topic"}, previews: true, runConnected: acceptLoss,
 	}
 }
 
-func acceptLoss(ctx context.Context, a *admin, specs []string, execute bool) error {
+func acceptLoss(ctx context.Context, a *admin, specs []string) error {
 	partitions, err := planning.PartitionsOf(ctx, a.Admin, specs)
 	if err != nil {
 		return err
@@ -49,13 +43,11 @@ func acceptLoss(ctx context.Context, a *admin, specs []string, execute bool) err
 	case len(plan.Obstacles) > 0:
 		err = &session.Failure{What: "nothing can be given up yet",
 			Advice: "Wait for the repair, and start the brokers that are down. If a broker is gone for good, remove its replicas first."}
-	case execute:
+	case a.execute:
 		err = a.Cluster().AcceptLoss(ctx, plan)
-	case len(plan.Losses) > 0:
-		defer fmt.Fprintln(a.env.Stderr, "nothing was changed: add --execute to apply")
 	}
-	r := lossResult{plan, execute && err == nil}
-	return errors.Join(a.env.show(r, r.writeTo), err)
+	r := lossResult{plan, a.execute && err == nil}
+	return errors.Join(a.showChange(r, r.writeTo, err == nil && len(plan.Losses) > 0), err)
 }
 
 func (r lossResult) writeTo(w io.Writer) {

@@ -123,7 +123,7 @@ func findUsers(ctx context.Context, a *admin, names []string) (map[string]ops.To
 		return nil, session.WrapFailure(err, "cannot list the brokers")
 	}
 	users, warnings := ops.FindSettledUsers(ctx, a.AsClient(), m.Brokers.NodeIDs(), names)
-	a.env.printPlanWarnings(warnings)
+	a.printPlanWarnings(warnings)
 	return users, nil
 }
 
@@ -164,7 +164,7 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 		}
 	}
 	if len(names) == 0 {
-		return a.env.reportDone(map[string][]string{"deleted": {}}, "no topic matches")
+		return a.reportDone(map[string][]string{"deleted": {}}, "no topic matches")
 	}
 	plan, err := ops.PlanTopicDeletion(ctx, a.AsClient(), names)
 	if err != nil {
@@ -174,7 +174,7 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 		return d.delete(ctx, a, names, plan)
 	}
 	users, inUse := plan.Users, topicsInUse(plan.Users)
-	err = a.env.show(map[string]any{"deleted": []string{}, "wouldDelete": names, "inUse": inUse}, func(w io.Writer) {
+	err = a.show(map[string]any{"deleted": []string{}, "wouldDelete": names, "inUse": inUse}, func(w io.Writer) {
 		for _, name := range names {
 			printLine(w, "would delete topic %s", name)
 			printUsers(w, inUse[name])
@@ -184,10 +184,10 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 		}
 	})
 	if err == nil && len(patterns) == 0 {
-		return a.env.checkConfirmed(plan.Plan, "nothing was deleted")
+		return a.checkConfirmed(plan.Plan, "nothing was deleted")
 	}
-	a.env.printPlanWarnings(withoutKinds(plan.Warnings, ops.WarnTopicInUse))
-	fmt.Fprintln(a.env.Stderr, "nothing was changed: add --execute to apply")
+	a.printPlanWarnings(withoutKinds(plan.Warnings, ops.WarnTopicInUse))
+	fmt.Fprintln(a.Stderr, PreviewNote)
 	return err
 }
 
@@ -221,7 +221,7 @@ func (d topicDeletion) delete(ctx context.Context, a *admin, names []string, pla
 			lines = append(lines, "  it "+u.Prospect())
 		}
 	}
-	return a.env.showPartial(map[string]any{"deleted": deleted, "kept": kept, "inUse": topicsInUse(users)}, asLines(lines...), len(lines), err)
+	return a.showPartial(map[string]any{"deleted": deleted, "kept": kept, "inUse": topicsInUse(users)}, asLines(lines...), len(lines), err)
 }
 
 // describeKeeping says until when a deleted topic can come back. d is zero if it is not kept.
@@ -258,16 +258,16 @@ func (d topicDeletion) purge(ctx context.Context, a *admin, names []string, patt
 		return &session.Failure{What: "nothing was purged", Why: "no deleted topic matches " + abbreviateNames(unmatched),
 			Advice: "A purge takes only deleted topics. `barnabas topic list --deleted` shows them."}
 	case len(chosen) == 0:
-		return a.env.reportDone(report, "no deleted topic matches")
+		return a.reportDone(report, "no deleted topic matches")
 	case !d.execute:
-		defer fmt.Fprintln(a.env.Stderr, "nothing was changed: add --execute to purge these deleted topics")
+		defer fmt.Fprintln(a.Stderr, "nothing was changed: add --execute to purge these deleted topics")
 		return showDeletedTopics(a.env, chosen)
 	}
 	err = report.purge(ctx, a, chosen)
 	if len(report.Purged) == 0 {
 		return err
 	}
-	err = errors.Join(err, a.env.reportDone(report, report.lines()...))
+	err = errors.Join(err, a.reportDone(report, report.lines()...))
 	warnOfLiveTopics(ctx, a, names)
 	return err
 }
@@ -280,7 +280,7 @@ func warnOfLiveTopics(ctx context.Context, a *admin, names []string) {
 	}
 	for _, name := range names {
 		if m.Topics.Has(name) {
-			printLine(a.env.Stderr, "warning: another topic has the name %s, and keeps its records: a purge takes only deleted topics", name)
+			printLine(a.Stderr, "warning: another topic has the name %s, and keeps its records: a purge takes only deleted topics", name)
 		}
 	}
 }

@@ -21,20 +21,18 @@ func topicDescribeCommand() *command {
 			f.Bool(&underReplicated, "under-replicated", 0, "only partitions that have out-of-sync replicas")
 			f.Bool(&unavailable, "unavailable", 0, "only partitions without a leader")
 		},
-		run: func(e *env, names []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				all, err := a.DescribeTopics(ctx, names)
-				if err != nil {
-					return err
-				}
-				if underReplicated || unavailable {
-					all = filterPartitions(all, func(p *ops.PartitionDescription) bool {
-						return (underReplicated && len(p.ISR) < len(p.Replicas)) || (unavailable && p.Leader < 0)
-					})
-				}
-				a.AddTraffic(ctx, all)
-				return e.show(all, asSections(all, writeTopicDescription))
-			})
+		runConnected: func(ctx context.Context, a *admin, names []string) error {
+			all, err := a.DescribeTopics(ctx, names)
+			if err != nil {
+				return err
+			}
+			if underReplicated || unavailable {
+				all = filterPartitions(all, func(p *ops.PartitionDescription) bool {
+					return (underReplicated && len(p.ISR) < len(p.Replicas)) || (unavailable && p.Leader < 0)
+				})
+			}
+			a.AddTraffic(ctx, all)
+			return a.show(all, asSections(all, writeTopicDescription))
 		},
 	}
 }

@@ -94,7 +94,7 @@ func (u *topicUndeletion) saveTaken(a *admin) error {
 		ends = append(ends, p.To)
 	}
 	u.merge.IsCompacted = u.IsCompacted
-	return backupFailure(u.merge.Save(a.env.Ctx, u.Taken.ID, u.Deleted.ID, ends))
+	return backupFailure(u.merge.Save(a.Ctx, u.Taken.ID, u.Deleted.ID, ends))
 }
 
 // finishMerge follows the exchange of the topics.
@@ -103,13 +103,13 @@ func (u *topicUndeletion) finishMerge(a *admin) error {
 	if err != nil {
 		return err
 	}
-	result, err := u.merge.Finish(a.env.Ctx, u.flags.partitioner)
+	result, err := u.merge.Finish(a.Ctx, u.flags.partitioner)
 	if err != nil {
 		return errors.Join(backupFailure(err), &session.Failure{What: "topic " + u.Name + " is undeleted, but the merge is not finished",
 			Advice: "Run the command again. " + u.flags.mergeDir + " has the records."})
 	}
 	if !isProven {
-		printLine(a.env.Stderr, "warning: no running broker has all files of the topic %s, so it is not known whether it got records during the merge",
+		printLine(a.Stderr, "warning: no running broker has all files of the topic %s, so it is not known whether it got records during the merge",
 			u.merge.TakenID)
 	}
 	u.Others = slices.DeleteFunc(u.Others, func(d adminapi.DeletedTopic) bool { return d.ID == u.merge.TakenID })
@@ -120,7 +120,7 @@ func (u *topicUndeletion) finishMerge(a *admin) error {
 // explainInterruption replaces the error of a merge that a signal has ended. "interrupted" alone would hide that the topic may be
 // back with only a part of its records.
 func (u *topicUndeletion) explainInterruption(a *admin, err error) error {
-	isInterrupted := errors.Is(err, context.Canceled) && a.env.Ctx.Err() != nil
+	isInterrupted := errors.Is(err, context.Canceled) && a.Ctx.Err() != nil
 	if !isInterrupted || u.flags.mergeDir == "" {
 		return err
 	}

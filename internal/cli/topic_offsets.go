@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -118,11 +117,10 @@ func topicDeleteRecordsCommand() *command {
 		time       string
 		partitions string
 		all        bool
-		execute    bool
 	}
 	o.offset = -1
 	return &command{
-		name: "delete-records", args: "TOPIC", minArgs: 1, maxArgs: 1, summary: "Delete the oldest records of a topic",
+		name: "delete-records", previews: true, args: "TOPIC", minArgs: 1, maxArgs: 1, summary: "Delete the oldest records of a topic",
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Int64(&o.offset, "before-offset", 0, "OFFSET", "delete records before this offset")
@@ -130,7 +128,6 @@ func topicDeleteRecordsCommand() *command {
 			f.Bool(&o.all, "all", 0, "delete all current records")
 			f.String(&o.partitions, "partitions", 'p', "0,3,5-7", "only these partitions; required with --before-offset if the topic has several")
 			f.NotEmpty()
-			f.Bool(&o.execute, "execute", 'x', executeUsage)
 		},
 		run: func(e *env, names []string) error {
 			if n := cmdline.CountTrue(o.offset >= 0, o.time != "", o.all); n != 1 {
@@ -149,7 +146,7 @@ func topicDeleteRecordsCommand() *command {
 				if err != nil {
 					return err
 				}
-				if !o.execute {
+				if !e.execute {
 					e.printPlanWarnings(withoutKinds(plan.Warnings, ops.WarnDropsRecords))
 					return e.showRecordsBefore(ctx, a, names[0], before)
 				}
@@ -220,18 +217,14 @@ func (e *env) showRecordsBefore(ctx context.Context, a *admin, topic string, bef
 	if len(dropped) == 0 {
 		return e.reportDone(dropped, "there are no such records")
 	}
-	if err := e.show(dropped, func(w io.Writer) { WriteDropped(w, "would delete", dropped) }); err != nil {
-		return err
-	}
+	var warnings []string
 	if slices.ContainsFunc(dropped, func(d ops.Dropped) bool { return d.Remote > 0 }) {
-		fmt.Fprintln(e.Stderr, "warning: deleting remote records frees no disk; local.retention.ms decides what the disks keep")
+		warnings = append(warnings, "warning: deleting remote records frees no disk; local.retention.ms decides what the disks keep")
 	}
-	fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
-	return nil
+	return e.showChange(dropped, func(w io.Writer) { WriteDropped(w, "would delete", dropped) }, true, warnings...)
 }
 
 func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, plan *ops.RecordDeletion) error {
-	e.execute = true
 	_, err := a.executePlan(ctx, plan.Plan, ops.WarnDropsRecords)
 	type row struct {
 		Topic     string `json:"topic"`

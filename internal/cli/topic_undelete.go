@@ -27,10 +27,10 @@ import (
 )
 
 type undeleteFlags struct {
-	id, since, mergeDir   string
-	regex, acceptLoss, do bool
-	key                   keyFlags
-	partitioner           replay.Partitioner
+	id, since, mergeDir string
+	regex, acceptLoss   bool
+	key                 keyFlags
+	partitioner         replay.Partitioner
 }
 
 func topicUndeleteCommand() *command {
@@ -41,6 +41,7 @@ func topicUndeleteCommand() *command {
 Each TOPIC is a name or a pattern, as for 'topic delete'. The command shows what each partition gets back and where each
 group continues, and changes nothing without --execute. It needs Alter on the cluster, and Describe on the cluster and on
 the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the topic. docs/guides/undelete.md has more.`,
+		previews: true,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&o.regex, "regex", 'r', "each TOPIC is a regular expression for whole names")
 			f.String(&o.id, "id", 0, "ID", "the id of the deleted topic, if several have its name")
@@ -55,7 +56,6 @@ the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the top
 			o.key.addTo(f, "encrypt the records in DIR with the first key of this file; needed for encrypted topics")
 			f.String(&o.since, "since", 0, "TIME", "bring back the remote records that a live topic has dropped after this time (2026-01-31T12:00:00Z, -1h)")
 			f.NotEmpty()
-			f.Bool(&o.do, "execute", 'x', executeUsage)
 		},
 		run: func(e *env, args []string) error {
 			names, patterns, err := parseTopicPatterns(args, o.regex)
@@ -83,7 +83,7 @@ the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the top
 				if err != nil {
 					return err
 				}
-				return o.showOrExecute(a, all, isSingle)
+				return showOrExecute(a, all, isSingle)
 			})
 		},
 	}
@@ -92,18 +92,18 @@ the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the top
 // undeletion is the plan for one name.
 type undeletion interface {
 	hasWork() bool
-	obstacle() error // why the plan cannot be executed, or nil
+	obstacle(execute bool) error // why the plan cannot be executed, or nil
 	execute(a *admin) error
 	writeTo(w io.Writer)
 }
 
 // showOrExecute executes no plan while one has an obstacle.
-func (o *undeleteFlags) showOrExecute(a *admin, all []undeletion, isSingle bool) (err error) {
+func showOrExecute(a *admin, all []undeletion, isSingle bool) (err error) {
 	for _, u := range all {
-		err = errors.Join(err, u.obstacle())
+		err = errors.Join(err, u.obstacle(a.execute))
 	}
 	for _, u := range all {
-		if o.do && err == nil && u.hasWork() {
+		if a.execute && err == nil && u.hasWork() {
 			err = u.execute(a)
 		}
 	}
@@ -111,16 +111,12 @@ func (o *undeleteFlags) showOrExecute(a *admin, all []undeletion, isSingle bool)
 	if isSingle {
 		result = all[0]
 	}
-	err = errors.Join(err, a.env.show(result, asSections(all, undeletion.writeTo)))
-	if err == nil && !o.do && slices.ContainsFunc(all, undeletion.hasWork) {
-		fmt.Fprintln(a.env.Stderr, "nothing was changed: add --execute to apply")
-	}
-	return err
+	return errors.Join(err, a.showChange(result, asSections(all, undeletion.writeTo), err == nil && slices.ContainsFunc(all, undeletion.hasWork)))
 }
 
 // stepContext gives one step of a long command its own --timeout.
 func (a *admin) stepContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(a.env.Ctx, a.env.Timeout)
+	return context.WithTimeout(a.Ctx, a.Timeout)
 }
 
 // findDeleted returns the deleted topics by name, the oldest deletion first. With a pattern it returns all.
@@ -181,7 +177,7 @@ func (o *undeleteFlags) planTopics(ctx context.Context, a *admin, names []string
 	for _, name := range names {
 		u := &topicUndeletion{Name: name, Others: deleted[name], flags: o, brokers: m.Brokers.NodeIDs(), users: users[name].Names()}
 		if o.mergeDir != "" {
-			if u.merge, err = backup.OpenMerge(&backup.Cluster{Client: a.Raw, Timeout: a.env.Timeout}, o.mergeDir, name, ring); err != nil {
+			if u.merge, err = backup.OpenMerge(&backup.Cluster{Client: a.Raw, Timeout: a.Timeout}, o.mergeDir, name, ring); err != nil {
 				return nil, backupFailure(err)
 			}
 		}
@@ -247,7 +243,7 @@ func (u *topicUndeletion) plan(a *admin, live kadm.TopicDetail, users ops.TopicU
 	u.change, u.UndeletePlan = change, change.UndeletePlan
 	groups, unreported := ops.KeptPositions(ctx, a.AsClient(), u.brokers, u.Deleted.ID)
 	if err := unreported.Err(); err != nil {
-		printLine(a.env.Stderr, "warning: the plan may lack groups, whose positions come back too: %v", err)
+		printLine(a.Stderr, "warning: the plan may lack groups, whose positions come back too: %v", err)
 	}
 	u.Lowered = ops.DescribeGroupsBeyond(ctx, a.AsClient(), adminapi.GroupsQuestion{Ends: u.ShortenedEnds(u.Deleted.ID), WereServed: true})
 	u.Groups, u.Access = groups, describeReadAccess(ctx, a, u.Name)
@@ -256,10 +252,10 @@ func (u *topicUndeletion) plan(a *admin, live kadm.TopicDetail, users ops.TopicU
 
 func (u *topicUndeletion) hasWork() bool { return u.Deleted.ID != "" || u.merge.HasBegun() }
 
-func (u *topicUndeletion) obstacle() error {
+func (u *topicUndeletion) obstacle(execute bool) error {
 	what := "cannot undelete topic " + u.Name
 	switch {
-	case u.change != nil && u.change.Incomplete > 0 && !u.flags.acceptLoss && u.flags.do:
+	case u.change != nil && u.change.Incomplete > 0 && !u.flags.acceptLoss && execute:
 		return &session.Failure{What: what, Why: ops.FormatCount(u.change.Incomplete, "partition") + " may lack records",
 			Advice: "Start the absent brokers, if there are any, or add --accept-loss."}
 	case u.Taken == nil && u.merge.HasBegun() && len(u.users) > 0:
@@ -469,7 +465,7 @@ func (u *recordsUndeletion) call(a *admin, validateOnly bool) error {
 func (u *recordsUndeletion) hasWork() bool          { return len(u.Ranges) > 0 }
 func (u *recordsUndeletion) execute(a *admin) error { return u.call(a, false) }
 
-func (u *recordsUndeletion) obstacle() error {
+func (u *recordsUndeletion) obstacle(bool) error {
 	if len(u.Settings) == 0 {
 		return nil
 	}

@@ -27,26 +27,24 @@ func userCommand() *command {
 func userListCommand() *command {
 	return &command{
 		name: "list", args: "[USER]...", maxArgs: -1, summary: "List users and their mechanisms",
-		run: func(e *env, args []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				list, err := ops.ScramUsers(ctx, a.AsClient(), args...)
-				if err != nil {
-					return err
+		runConnected: func(ctx context.Context, a *admin, args []string) error {
+			list, err := ops.ScramUsers(ctx, a.AsClient(), args...)
+			if err != nil {
+				return err
+			}
+			for _, name := range args {
+				if !hasUser(list, name) {
+					return &session.Failure{What: "there is no user " + name}
 				}
-				for _, name := range args {
-					if !hasUser(list, name) {
-						return &session.Failure{What: "there is no user " + name}
-					}
-				}
-				if list == nil {
-					list = []ops.ScramCredential{}
-				}
-				t := newTable("USER", "MECHANISM", ">ITERATIONS")
-				for _, c := range list {
-					t.addRow(c.User, c.Mechanism, formatNumber(c.Iterations))
-				}
-				return e.show(list, t.writeTo)
-			})
+			}
+			if list == nil {
+				list = []ops.ScramCredential{}
+			}
+			t := newTable("USER", "MECHANISM", ">ITERATIONS")
+			for _, c := range list {
+				t.addRow(c.User, c.Mechanism, formatNumber(c.Iterations))
+			}
+			return a.show(list, t.writeTo)
 		},
 	}
 }
@@ -250,8 +248,8 @@ func (e *env) reportPassword(ctx context.Context, a *admin, change ops.PasswordC
 		Password   string   `json:"password,omitempty"`
 
 		Settings []ops.ClientSettings `json:"settings,omitempty"`
-		ACLs     []aclRow             `json:"acls,omitempty"`
-	}{User: user, Mechanisms: names, ACLs: newACLRows(acls)}
+		ACLs     []ops.NamedACL       `json:"acls,omitempty"`
+	}{User: user, Mechanisms: names, ACLs: ops.NameACLs(acls)}
 	did := "changed the password of user"
 	if isNew {
 		did = "created user"

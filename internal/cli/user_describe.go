@@ -23,20 +23,18 @@ It needs Describe and DescribeConfigs on the cluster, and Alter for the tokens. 
 and then exits with 4. The last login is known for users with a password.
 With --client it prints only the settings with which such a client logs in as this user, also at the schema registry.`,
 		flags: func(f *cmdline.FlagSet) { addChoiceFlag(f, &client, "client", ops.ClientKinds...) },
-		run: func(e *env, args []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				if client != "" {
-					return e.printClientSettings(ctx, a, args[0], client)
-				}
-				u, err := a.DescribeUser(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				if u.IsUnknown() {
-					return &session.Failure{What: "there is no user " + args[0], Why: "no password, ACL, quota or token has this name"}
-				}
-				return e.showUser(u)
-			})
+		runConnected: func(ctx context.Context, a *admin, args []string) error {
+			if client != "" {
+				return a.printClientSettings(ctx, a, args[0], client)
+			}
+			u, err := a.DescribeUser(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			if u.IsUnknown() {
+				return &session.Failure{What: "there is no user " + args[0], Why: "no password, ACL, quota or token has this name"}
+			}
+			return a.showUser(u)
 		},
 	}
 }
@@ -44,8 +42,8 @@ With --client it prints only the settings with which such a client logs in as th
 func (e *env) showUser(u *ops.UserDescription) error {
 	result := struct {
 		*ops.UserDescription
-		ACLs []aclRow `json:"acls"`
-	}{u, newACLRows(u.ACLs)}
+		ACLs []ops.NamedACL `json:"acls"`
+	}{u, ops.NameACLs(u.ACLs)}
 	err := e.showVerdict(result, func(w io.Writer) { writeUser(w, u, time.Now()) }, len(u.NotSeen) > 0)
 	for _, part := range u.NotSeen {
 		printLine(e.Stderr, "not seen: %s", part)

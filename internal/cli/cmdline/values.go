@@ -116,6 +116,20 @@ func ParseBrokerID(s string) (int32, error) {
 	return int32(id), nil
 }
 
+// ParseBrokerIDs reads the ids of brokers, and leaves out those that are repeated.
+func ParseBrokerIDs(items []string) (ids []int32, _ error) {
+	for _, item := range items {
+		id, err := ParseBrokerID(item)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
+}
+
 // ParsePrincipals parses principals such as User:alice.
 func ParsePrincipals(list []string) ([]kadm.Principal, error) {
 	var out []kadm.Principal

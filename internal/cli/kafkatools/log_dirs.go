@@ -6,12 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // The JSON document of kafka-log-dirs, with its fields in Apache's order.
@@ -50,22 +51,17 @@ func runKafkaLogDirs(e *env, args []string) error {
 	if !describe {
 		return &cmdline.UsageError{Message: "Missing required argument \"[describe]\""}
 	}
-	brokers, err := parseBrokerIDs(list)
+	brokers, err := cmdline.ParseBrokerIDs(cmdline.SplitList(list))
 	if err != nil {
 		return err
 	}
+	slices.Sort(brokers)
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		listed, err := a.ListBrokers(ctx)
 		if err != nil {
 			return session.WrapFailure(err, "cannot list brokers")
 		}
-		var unknown []int32
-		for _, id := range brokers {
-			if !slices.Contains(listed.NodeIDs(), id) {
-				unknown = append(unknown, id)
-			}
-		}
-		if len(unknown) > 0 {
+		if unknown := ops.Without(brokers, listed.NodeIDs()); len(unknown) > 0 {
 			return &toolError{text: fmt.Sprintf("ERROR: The given brokers do not exist from --broker-list: %s. Current existent brokers: %s",
 				joinWithCommas(unknown), joinWithCommas(listed.NodeIDs()))}
 		}
@@ -108,20 +104,4 @@ func kafkaLogDirsOf(dirs kadm.DescribedLogDirs, topics []string) []kafkaLogDir {
 		all = append(all, d)
 	}
 	return all
-}
-
-// parseBrokerIDs parses a comma-separated list of broker ids. It returns nil for an empty list.
-func parseBrokerIDs(list string) ([]int32, error) {
-	var ids []int32
-	for _, item := range cmdline.SplitList(list) {
-		id, err := cmdline.ParseBrokerID(strings.TrimSpace(item))
-		if err != nil {
-			return nil, err
-		}
-		if !slices.Contains(ids, id) {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids, nil
 }

@@ -204,7 +204,7 @@ func (a *admin) generateReassignmentPlan(ctx context.Context, s *ops.State, o *r
 	if err := json.Unmarshal(content, &file); err != nil {
 		return reassignError("Error: %s: %v", o.topics, err)
 	}
-	brokers, err := parseBrokerIDs(o.brokers)
+	brokers, err := cmdline.ParseBrokerIDs(cmdline.SplitList(o.brokers))
 	if err != nil {
 		return err
 	}
@@ -533,13 +533,7 @@ func (a *admin) verifyReassignment(ctx context.Context, s *ops.State, plan []ops
 }
 
 func (a *admin) cancelReassignment(ctx context.Context, s *ops.State, plan []ops.Move, o *reassignOptions) error {
-	var chosen []*ops.Partition
-	for _, m := range plan {
-		if p, known := s.Find(m.Topic, m.Partition); known {
-			chosen = append(chosen, p)
-		}
-	}
-	moves := planning.CancellationMoves(chosen)
+	moves := planning.CancellationMoves(planning.MovedPartitions(s, plan))
 	if len(moves) == 0 {
 		fmt.Fprintln(a.env.Stdout, "None of the specified partition reassignments are active.")
 	} else {

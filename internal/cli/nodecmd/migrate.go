@@ -9,11 +9,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/migrate"
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 // zooKeeperTimeout is the default time limit for a step of a migration from ZooKeeper.
@@ -70,7 +71,7 @@ func zooKeeperMigrationCommand(s cli.Streams, step, summary string) *cobra.Comma
 	cmd.Flags().StringVar(&o.CommandConfig, "command-config", "", "for verify and offsets: a `FILE` of client properties")
 	cmd.Flags().DurationVar(&timeout, "timeout", zooKeeperTimeout, "time limit for the command, a `DURATION`")
 	if step == "leave" {
-		cmd.Flags().BoolVarP(&o.Execute, "execute", "x", false, "make the change; without it the command only shows what it would do")
+		cmd.Flags().BoolVarP(&o.Execute, "execute", "x", false, cli.ExecuteUsage)
 		cmd.Flags().DurationVar(&o.FreezeLimit, "freeze-limit", 30*time.Second, "the `DURATION` after which the brokers abort a move that is not committed")
 	}
 	return cmd

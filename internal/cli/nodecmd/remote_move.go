@@ -64,11 +64,11 @@ It ends by comparing the new store with the newest checkpoint, so it needs the c
 				return nil
 			}
 			fmt.Fprintln(s.Stdout, "would copy", amount)
-			fmt.Fprintln(s.Stderr, "nothing was changed: add --execute to apply")
+			fmt.Fprintln(s.Stderr, cli.PreviewNote)
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&execute, "execute", "x", false, "make the change; without it the command only shows what it would do")
+	cmd.Flags().BoolVarP(&execute, "execute", "x", false, cli.ExecuteUsage)
 	return cmd
 }
 

@@ -55,7 +55,7 @@ only shows what the store has, and is safe beside a running cluster. So is a dri
 		},
 	}
 	f.addTo(cmd.Flags())
-	cmd.Flags().BoolVarP(&f.execute, "execute", "x", false, "make the change; without it the command only shows what it would do")
+	cmd.Flags().BoolVarP(&f.execute, "execute", "x", false, cli.ExecuteUsage)
 	cmd.Flags().BoolVar(&f.takeOver, "take-over", false, "restore although the store's cluster may still run; it copies nothing afterwards")
 	cmd.Flags().BoolVar(&f.acceptMissing, "accept-missing", false, "take the newest checkpoint, although the store lacks some of its objects")
 	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "for a drill: the new cluster reads the store, and never takes or changes it")
@@ -116,7 +116,7 @@ func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams)
 		return fmt.Errorf("nothing was changed:\n%w", err)
 	}
 	if !f.execute {
-		fmt.Fprintln(s.Stderr, "nothing was changed: add --execute to apply")
+		fmt.Fprintln(s.Stderr, cli.PreviewNote)
 		return nil
 	}
 	if err := owner.SwitchToOwner(c.Broker().MetadataLogDir); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -104,6 +104,16 @@ func CancellationMoves(chosen []*ops.Partition) []ops.Move {
 	return moves
 }
 
+// MovedPartitions returns those partitions of the moves that exist.
+func MovedPartitions(s *ops.State, moves []ops.Move) (chosen []*ops.Partition) {
+	for i := range moves {
+		if p, known := s.Find(moves[i].Topic, moves[i].Partition); known {
+			chosen = append(chosen, p)
+		}
+	}
+	return chosen
+}
+
 // PartitionsNamed returns the partitions named by arguments of the form TOPIC or TOPIC:0,3. Without arguments it returns all
 // partitions.
 func PartitionsNamed(s *ops.State, specs []string) ([]*ops.Partition, error) {
