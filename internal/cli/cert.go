@@ -54,28 +54,34 @@ func (d *certDir) addFlags(f *cmdline.FlagSet) {
 func (d *certDir) path(name string) string { return filepath.Join(d.dir, name) }
 
 // write writes one file. A secret file is readable only by its owner.
-func (d *certDir) write(name string, data []byte, secret bool) error {
+func (d *certDir) write(file certFile) error {
 	mode, flag := fs.FileMode(0o644), os.O_WRONLY|os.O_CREATE|os.O_EXCL
-	if secret {
+	if file.secret {
 		mode = 0o600
 	}
 	if d.force {
 		flag = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	}
-	f, err := os.OpenFile(d.path(name), flag, mode)
+	f, err := os.OpenFile(d.path(file.name), flag, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return &session.Failure{What: d.path(name) + " already exists", Advice: "--force overwrites it."}
+		return &session.Failure{What: d.path(file.name) + " already exists", Advice: "--force overwrites it."}
 	}
 	if err != nil {
 		return &session.Failure{What: "cannot write", Cause: err}
 	}
-	d.wrote = append(d.wrote, d.path(name))
-	_, err = f.Write(data)
-	closeErr := f.Close()
-	if err == nil {
-		err = closeErr
+	d.wrote = append(d.wrote, d.path(file.name))
+	_, err = f.WriteString(file.content)
+	return errors.Join(err, f.Close())
+}
+
+// writeAll writes files until one fails.
+func (d *certDir) writeAll(files ...certFile) error {
+	for _, f := range files {
+		if err := d.write(f); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // load reads the key and certificate of the certificate authority (CA).
@@ -149,16 +155,8 @@ func (d *certDir) makeAuthority(name string) (*tlsconf.DevCA, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, file := range []struct {
-		name   string
-		data   []byte
-		secret bool
-	}{{caKeyFile, pair.Key, true}, {caFile, ca.Certificate(), false}, {passwordFile, []byte(password + "\n"), true}, {caStoreFile, store, false}} {
-		if err := d.write(file.name, file.data, file.secret); err != nil {
-			return nil, err
-		}
-	}
-	return ca, nil
+	return ca, d.writeAll(certFile{caKeyFile, string(pair.Key), true}, certFile{caFile, string(ca.Certificate()), false},
+		certFile{passwordFile, password + "\n", true}, certFile{caStoreFile, string(store), false})
 }
 
 // certFlags are the flags of the commands that issue certificates.
@@ -200,10 +198,7 @@ func (c *certFlags) issue(file string, want tlsconf.DevCertificate) error {
 	if err != nil {
 		return err
 	}
-	if err := c.write(file+".pem", pair.Joined(), true); err != nil {
-		return err
-	}
-	return c.write(file+".p12", store, true)
+	return c.writeAll(certFile{file + ".pem", string(pair.Joined()), true}, certFile{file + ".p12", string(store), true})
 }
 
 // checkPlainFileName returns an error if name is not a plain file name, so that no file is written outside the directory.
@@ -226,10 +221,7 @@ func certServerCommand() *command {
 			f.String(&name, "name", 0, "NAME", "base name of the files (default: the first HOST)")
 		},
 		run: func(e *env, args []string) error {
-			file := args[0]
-			if name != "" {
-				file = name
-			}
+			file := cmp.Or(name, args[0])
 			if err := checkPlainFileName(file); err != nil {
 				return err
 			}
@@ -243,7 +235,7 @@ func certServerCommand() *command {
 			}
 			text := fmt.Sprintf("ssl.keystore.type=PEM\nssl.keystore.location=%s\nssl.truststore.type=PEM\nssl.truststore.location=%s\n",
 				filepath.Join(dir, file+".pem"), filepath.Join(dir, caFile))
-			if err := c.write(file+".properties", []byte(text), false); err != nil {
+			if err := c.write(certFile{file + ".properties", text, false}); err != nil {
 				return err
 			}
 			return e.showFiles(&c.certDir)
@@ -276,10 +268,8 @@ func certClientCommand() *command {
 			}
 			bootstrap := strings.Join(e.Addresses(), ",")
 			bootstrap = cmp.Or(bootstrap, net.JoinHostPort("localhost", "9093"))
-			for _, file := range clientConfigs(dir, args[0], bootstrap, password) {
-				if err := c.write(file.name, []byte(file.text), file.secret); err != nil {
-					return err
-				}
+			if err := c.writeAll(clientConfigs(dir, args[0], bootstrap, password)...); err != nil {
+				return err
 			}
 			return e.showFiles(&c.certDir)
 		},

@@ -5,16 +5,16 @@ import (
 	"path/filepath"
 )
 
-// configFile is a client's configuration.
-type configFile struct {
-	name, text string
-	secret     bool // holds a password
+// certFile is a file of a certificate directory.
+type certFile struct {
+	name, content string
+	secret        bool // holds a password or a key
 }
 
 // clientConfigs returns configuration files, for clients in several languages, that authenticate with a client certificate.
-func clientConfigs(dir, name, bootstrap, password string) []configFile {
+func clientConfigs(dir, name, bootstrap, password string) []certFile {
 	ca, key := filepath.Join(dir, caFile), filepath.Join(dir, name+".pem")
-	return []configFile{
+	return []certFile{
 		{name + ".properties", fmt.Sprintf(`# Java clients and tools since Kafka 3.3, and barnabas --command-config.
 bootstrap.servers=%s
 security.protocol=SSL

@@ -8,10 +8,8 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
@@ -36,6 +34,8 @@ type featureRange struct {
 	Name      string `json:"name"`
 	Level     int16  `json:"level"`
 	Supported string `json:"supported"`
+
+	max int16 // the highest level of Supported; see also commonFeatures
 }
 
 func clusterInfoCommand() *command {
@@ -59,10 +59,7 @@ func clusterInfoCommand() *command {
 				Leaderless      int            `json:"leaderless"`
 				UnderReplicated int            `json:"underReplicated"`
 				Features        []featureRange `json:"features"`
-			}{Controller: m.ControllerID, Brokers: len(m.Brokers), Topics: len(m.Topics), Features: features}
-			if m.ClusterID != nil {
-				info.ClusterID = *m.ClusterID
-			}
+			}{ClusterID: *cmp.Or(m.ClusterID, new("")), Controller: m.ControllerID, Brokers: len(m.Brokers), Topics: len(m.Topics), Features: features}
 			for _, t := range m.Topics {
 				for _, p := range t.Partitions {
 					info.Partitions++
@@ -87,22 +84,11 @@ func clusterInfoCommand() *command {
 
 // features asks one broker for the features of the cluster.
 func (a *admin) features(ctx context.Context) ([]featureRange, error) {
-	resp, err := ops.Request[*kmsg.ApiVersionsResponse](ctx, a.Admin, ops.APIVersionsRequest())
+	resp, err := ops.APIVersionsRequest().RequestWith(ctx, a.AsClient())
 	if err != nil {
 		return nil, session.WrapFailure(err, "cannot read API versions")
 	}
-	features := []featureRange{}
-	for _, f := range resp.SupportedFeatures {
-		out := featureRange{Name: f.Name, Supported: fmt.Sprintf("%d-%d", f.MinVersion, f.MaxVersion)}
-		for _, final := range resp.FinalizedFeatures {
-			if final.Name == f.Name {
-				out.Level = final.MaxVersionLevel
-			}
-		}
-		features = append(features, out)
-	}
-	slices.SortFunc(features, func(a, b featureRange) int { return strings.Compare(a.Name, b.Name) })
-	return features, nil
+	return commonFeatures(resp), nil
 }
 
 func clusterBrokersCommand() *command {
@@ -139,18 +125,11 @@ func clusterBrokersCommand() *command {
 			rows := []row{}
 			t := newTable(">ID", "HOST", ">PORT", "RACK", "CONTROLLER", ">LEADS", ">REPLICAS", ">IN SYNC")
 			for _, b := range m.Brokers {
-				r := row{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: "", Controller: b.NodeID == m.ControllerID,
+				r := row{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: *cmp.Or(b.Rack, new("")), Controller: b.NodeID == m.ControllerID,
 					Leads: leads[b.NodeID], Replicas: replicas[b.NodeID], InSync: inSync[b.NodeID]}
-				if b.Rack != nil {
-					r.Rack = *b.Rack
-				}
 				rows = append(rows, r)
-				controller := ""
-				if r.Controller {
-					controller = "yes"
-				}
 				t.addRow(formatNumber(r.ID), r.Host, formatNumber(r.Port), session.TextOrDash(r.Rack),
-					session.TextOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
+					session.TextOrDash(textIf(r.Controller, "yes")), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
 			}
 			return a.show(rows, t.writeTo)
 		},
@@ -214,16 +193,11 @@ func clusterLogDirsCommand() *command {
 				}
 				dirs = append(dirs, out)
 			})
-			slices.SortFunc(dirs, func(a, b dir) int {
-				return comparePartitions("", a.Broker, "", b.Broker)*2 + strings.Compare(a.Dir, b.Dir)
-			})
+			slices.SortFunc(dirs, func(a, b dir) int { return cmp.Or(cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Dir, b.Dir)) })
 			t := newTable(">BROKER", "DIRECTORY", ">REPLICAS", ">SIZE", ">FREE", ">OF", "STATE")
 			for _, d := range dirs {
-				state := "ok"
-				if d.Error != "" {
-					state = d.Error
-				}
-				t.addRow(formatNumber(d.Broker), d.Dir, formatNumber(len(d.Replicas)), formatSize(d.SizeBytes), formatSize(d.UsableBytes), formatSize(d.TotalBytes), state)
+				t.addRow(formatNumber(d.Broker), d.Dir, formatNumber(len(d.Replicas)), formatSize(d.SizeBytes), formatSize(d.UsableBytes), formatSize(d.TotalBytes),
+					cmp.Or(d.Error, "ok"))
 			}
 			each := topicSizesTable(described)
 			if partitions {
@@ -264,14 +238,11 @@ func clusterAPIVersionsCommand() *command {
 			f.Int32(&broker, "broker", 0, "ID", "id of the broker to query (default: any)")
 		},
 		runConnected: func(ctx context.Context, a *admin, _ []string) error {
-			req := ops.APIVersionsRequest()
-			var resp kmsg.Response
-			var err error
+			var to kmsg.Requestor = a.Raw
 			if broker >= 0 {
-				resp, err = a.broker(int(broker)).Request(ctx, req)
-			} else {
-				resp, err = a.Raw.Request(ctx, req)
+				to = a.Raw.Broker(int(broker))
 			}
+			resp, err := ops.APIVersionsRequest().RequestWith(ctx, to)
 			if err != nil {
 				return session.WrapFailure(err, "cannot read API versions")
 			}
@@ -283,7 +254,7 @@ func clusterAPIVersionsCommand() *command {
 			}
 			rows := []row{}
 			t := newTable(">KEY", "API", ">MIN", ">MAX")
-			for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
+			for _, k := range resp.ApiKeys {
 				r := row{Key: k.ApiKey, Name: kmsg.NameForKey(k.ApiKey), Min: k.MinVersion, Max: k.MaxVersion}
 				if k.ApiKey == protocol.KeyAdmin {
 					r.Name = protocol.APIName(k.ApiKey)
@@ -296,8 +267,6 @@ func clusterAPIVersionsCommand() *command {
 	}
 }
 
-func (a *admin) broker(id int) *kgo.Broker { return a.Raw.Broker(id) }
-
 func clusterProducersCommand() *command {
 	return &command{
 		name: "producers", args: "TOPIC[:0,3]...", minArgs: 1, maxArgs: -1, summary: "Show recent idempotent and transactional producers of topics",
@@ -307,10 +276,7 @@ func clusterProducersCommand() *command {
 			if err != nil {
 				return err
 			}
-			described, err := a.DescribeProducers(ctx, set)
-			if err != nil && len(described) == 0 {
-				return session.WrapFailure(err, "cannot describe producers")
-			}
+			producers, errs := a.activeProducers(ctx, set)
 			type row struct {
 				Topic            string `json:"topic"`
 				Partition        int32  `json:"partition"`
@@ -321,22 +287,31 @@ func clusterProducersCommand() *command {
 				CoordinatorEpoch int32  `json:"coordinatorEpoch"`
 				TxnStartOffset   int64  `json:"txnStartOffset"` // -1 if no transaction is open
 			}
-			rows, errs := []row{}, []error{}
+			rows := []row{}
 			t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">EPOCH", ">LAST SEQUENCE", "LAST WRITE", ">OPEN TXN FROM")
-			for _, p := range described.SortedPartitions() {
-				if p.Err != nil {
-					errs = append(errs, session.WrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition))
-					continue
-				}
-				for _, d := range p.ActiveProducers.Sorted() {
-					r := row{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
-						LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp, CoordinatorEpoch: d.CoordinatorEpoch, TxnStartOffset: d.CurrentTxnStartOffset}
-					rows = append(rows, r)
-					t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch),
-						formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
-				}
+			for _, d := range producers {
+				r := row{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
+					LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp, CoordinatorEpoch: d.CoordinatorEpoch, TxnStartOffset: d.CurrentTxnStartOffset}
+				rows = append(rows, r)
+				t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch),
+					formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
 			}
 			return a.showPartial(rows, t.writeTo, len(rows), errors.Join(errs...))
 		},
 	}
+}
+
+// activeProducers returns the recent producers of partitions, sorted, and an error for each partition that has not reported them.
+func (a *admin) activeProducers(ctx context.Context, set kadm.TopicsSet) (producers []kadm.DescribedProducer, errs []error) {
+	described, err := a.DescribeProducers(ctx, set)
+	if err != nil {
+		return nil, []error{session.WrapFailure(err, "cannot describe producers")}
+	}
+	for _, p := range described.SortedPartitions() {
+		if p.Err != nil {
+			errs = append(errs, session.WrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition))
+		}
+		producers = append(producers, p.ActiveProducers.Sorted()...)
+	}
+	return producers, errs
 }

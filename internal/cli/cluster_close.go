@@ -65,10 +65,7 @@ func (a *admin) closeToApache(ctx context.Context) ([]ops.FeatureChange, error) 
 	if slices.ContainsFunc(brokers, hasFinalizedLevel) {
 		return []ops.FeatureChange{}, nil
 	}
-	features, err := a.commonFeatures(ctx)
-	if err != nil {
-		return nil, err
-	}
+	features := commonFeatures(brokers...)
 	wanted := []ops.FeatureChange{{Name: metadata.LevelFeature, To: int16(metadata.FirstLevel)}}
 	for _, f := range features {
 		if metadata.IsZooKeeperFeature(f.Name) {

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // A drained broker is one whose replicas `cluster drain` has moved away. The cluster lists these brokers in a cluster-wide
@@ -21,11 +20,7 @@ import (
 // updateDrainedList adds brokers to the cluster's list of drained brokers, or removes them from it, depending on op. It returns false
 // if the cluster cannot keep such a list.
 func (a *admin) updateDrainedList(ctx context.Context, op kmsg.IncrementalAlterConfigOp, ids []int32) (bool, error) {
-	items := make([]string, len(ids))
-	for i, id := range ids {
-		items[i] = strconv.Itoa(int(id))
-	}
-	value := strings.Join(items, ",")
+	value := ops.JoinIDs(ids, ",")
 	err := a.SetConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, ops.ConfigChange{Op: op, Key: metadata.DrainedBrokersKey, Value: &value})
 	// Apache Kafka does not know this setting. Version 3.9 rejects it with UNKNOWN_SERVER_ERROR.
 	if errors.Is(err, kerr.UnknownServerError) || errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) {

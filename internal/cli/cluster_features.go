@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -47,10 +48,11 @@ Without arguments, it lists the current levels.`,
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				features, err := a.commonFeatures(ctx)
+				nodes, err := a.versionsOfNodes(ctx)
 				if err != nil {
 					return err
 				}
+				features := commonFeatures(nodes...)
 				if latest {
 					for _, f := range features {
 						wanted = append(wanted, ops.FeatureChange{Name: f.Name, To: max(f.max, f.Level)})
@@ -89,17 +91,10 @@ func parseFeatures(args []string) (wanted []ops.FeatureChange, err error) {
 	return wanted, nil
 }
 
-// commonFeature is a feature with the highest level that every broker supports. That level is 0 if any broker does not know
-// the feature.
-type commonFeature struct {
-	featureRange
-	max int16
-}
-
 // versionsOfNodes returns the ApiVersions response of every broker or, with --bootstrap-controller, of the active controller.
 func (a *admin) versionsOfNodes(ctx context.Context) (responses []*kmsg.ApiVersionsResponse, err error) {
 	if a.Controllers != "" {
-		resp, err := ops.Request[*kmsg.ApiVersionsResponse](ctx, a.Admin, ops.APIVersionsRequest())
+		resp, err := ops.APIVersionsRequest().RequestWith(ctx, a.AsClient())
 		return append(responses, resp), session.WrapFailure(err, "cannot read the features of the controller")
 	}
 	brokers, err := a.ListBrokers(ctx)
@@ -107,7 +102,7 @@ func (a *admin) versionsOfNodes(ctx context.Context) (responses []*kmsg.ApiVersi
 		return nil, session.WrapFailure(err, "cannot list brokers")
 	}
 	for _, b := range brokers {
-		resp, err := a.broker(int(b.NodeID)).RetriableRequest(ctx, ops.APIVersionsRequest())
+		resp, err := a.AsClient().RequestBroker(ctx, b.NodeID, ops.APIVersionsRequest())
 		if err != nil {
 			return nil, session.WrapFailure(err, "cannot read the features of broker %d", b.NodeID)
 		}
@@ -116,22 +111,19 @@ func (a *admin) versionsOfNodes(ctx context.Context) (responses []*kmsg.ApiVersi
 	return responses, nil
 }
 
-// commonFeatures asks the nodes for their features.
-func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
-	responses, err := a.versionsOfNodes(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var common []commonFeature
+// commonFeatures returns the features of some nodes, sorted, as the first node that knows a feature reports it. max is the highest
+// level that all of them support, and 0 if one does not know the feature.
+func commonFeatures(nodes ...*kmsg.ApiVersionsResponse) []featureRange {
+	common := []featureRange{}
 	counts := map[string]int{}
-	for _, resp := range responses {
+	for _, resp := range nodes {
 		for _, f := range resp.SupportedFeatures {
 			counts[f.Name]++
-			if i := slices.IndexFunc(common, func(c commonFeature) bool { return c.Name == f.Name }); i >= 0 {
+			if i := slices.IndexFunc(common, func(c featureRange) bool { return c.Name == f.Name }); i >= 0 {
 				common[i].max = min(common[i].max, f.MaxVersion)
 				continue
 			}
-			c := commonFeature{featureRange{Name: f.Name}, f.MaxVersion}
+			c := featureRange{Name: f.Name, Supported: fmt.Sprintf("%d-%d", f.MinVersion, f.MaxVersion), max: f.MaxVersion}
 			for _, final := range resp.FinalizedFeatures {
 				if final.Name == f.Name {
 					c.Level = final.MaxVersionLevel
@@ -141,21 +133,21 @@ func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 		}
 	}
 	for i, c := range common {
-		if counts[c.Name] < len(responses) {
+		if counts[c.Name] < len(nodes) {
 			common[i].max = 0
 		}
 	}
-	slices.SortFunc(common, func(a, b commonFeature) int { return strings.Compare(a.Name, b.Name) })
-	return common, nil
+	slices.SortFunc(common, func(a, b featureRange) int { return strings.Compare(a.Name, b.Name) })
+	return common
 }
 
 // effectiveFeatureChanges drops the changes to features that already have the wanted level, and marks which changes are irreversible.
 // Controllers reject a downgrade of kraft.version and of our own feature. They also reject a downgrade of metadata.version past a level that changed the
 // metadata records, and nearly every level did.
-func effectiveFeatureChanges(features []commonFeature, wanted []ops.FeatureChange) []ops.FeatureChange {
+func effectiveFeatureChanges(features []featureRange, wanted []ops.FeatureChange) []ops.FeatureChange {
 	changes := []ops.FeatureChange{}
 	for _, c := range wanted {
-		if i := slices.IndexFunc(features, func(f commonFeature) bool { return f.Name == c.Name }); i >= 0 {
+		if i := slices.IndexFunc(features, func(f featureRange) bool { return f.Name == c.Name }); i >= 0 {
 			c.From = features[i].Level
 		}
 		c.Reversible = !slices.Contains([]string{"metadata.version", "kraft.version", metadata.LevelFeature}, c.Name)

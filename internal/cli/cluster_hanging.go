@@ -151,19 +151,14 @@ func (a *admin) openTransactions(ctx context.Context, set kadm.TopicsSet) (open 
 	if len(set) == 0 {
 		return nil, nil
 	}
-	described, err := a.DescribeProducers(ctx, set)
-	if err != nil {
-		return nil, session.WrapFailure(err, "cannot describe producers")
+	producers, errs := a.activeProducers(ctx, set)
+	if len(errs) > 0 {
+		return nil, errs[0]
 	}
-	for _, p := range described.SortedPartitions() {
-		if p.Err != nil {
-			return nil, session.WrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition)
-		}
-		for _, d := range p.ActiveProducers.Sorted() {
-			if d.CurrentTxnStartOffset >= 0 {
-				open = append(open, hanging.Transaction{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
-					CoordinatorEpoch: d.CoordinatorEpoch, StartOffset: d.CurrentTxnStartOffset, LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp})
-			}
+	for _, d := range producers {
+		if d.CurrentTxnStartOffset >= 0 {
+			open = append(open, hanging.Transaction{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
+				CoordinatorEpoch: d.CoordinatorEpoch, StartOffset: d.CurrentTxnStartOffset, LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp})
 		}
 	}
 	return open, nil
@@ -204,7 +199,7 @@ func (a *admin) checkNoHiddenIDs(ctx context.Context) error {
 	}
 	// Any broker will do, because it checks the permission before it looks for the coordinator.
 	req := &kmsg.DescribeTransactionsRequest{TransactionalIDs: slices.Compact(ids)}
-	resp, err := a.broker(int(m.Brokers[0].NodeID)).RetriableRequest(ctx, req)
+	resp, err := a.AsClient().RequestBroker(ctx, m.Brokers[0].NodeID, req)
 	if err != nil {
 		return session.WrapFailure(err, cannotCheckTransactions)
 	}
@@ -226,10 +221,8 @@ func (a *admin) findHangingTransactions(ctx context.Context, candidates []hangin
 		set.Add(t.Topic, t.Partition)
 	}
 	c := hanging.Cluster{
-		Open: func(ctx context.Context) ([]hanging.Transaction, error) { return a.openTransactions(ctx, set) },
-		Request: func(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
-			return a.broker(int(broker)).RetriableRequest(ctx, req)
-		},
+		Open:    func(ctx context.Context) ([]hanging.Transaction, error) { return a.openTransactions(ctx, set) },
+		Request: a.AsClient().RequestBroker,
 	}
 	m, err := a.Metadata(ctx, metadata.TransactionStateTopic)
 	if err != nil {

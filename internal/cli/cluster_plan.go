@@ -10,12 +10,12 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
@@ -108,11 +108,9 @@ certificates, so it must trust certs/ca.pem of the output directory.`,
 			} else if err == nil {
 				err = w.addNodes(nodes, givenLogDirs, isChosen)
 			}
-			if err != nil {
-				var failure *session.Failure
-				if errors.As(err, &failure) {
-					return err
-				}
+			if errors.As(err, new(*session.Failure)) {
+				return err
+			} else if err != nil {
 				return &session.Failure{What: "cannot write the plan", Cause: err}
 			}
 			return w.printSummary(e)
@@ -131,15 +129,10 @@ func (e *env) checkSecureFits(nodes []plannedNode, zooKeeper string) error {
 	}
 	ctx, cancel := context.WithTimeout(e.Ctx, openNodeTimeout)
 	defer cancel()
-	isOpen := make([]bool, len(nodes))
-	var asking sync.WaitGroup
-	for i := range nodes {
-		asking.Go(func() {
-			r, err := probe.Ask(ctx, e.Network, nodes[i].address())
-			isOpen[i] = err == nil && r.Kafka && !r.SASL && !r.ClientCertIsRequired
-		})
-	}
-	asking.Wait()
+	isOpen, _ := ops.AskEach(nodes, func(n plannedNode) (bool, error) { // a host that does not respond has no open node
+		r, err := probe.Ask(ctx, e.Network, n.address())
+		return err == nil && r.Kafka && !r.SASL && !r.ClientCertIsRequired, err
+	})
 	if i := slices.Index(isOpen, true); i >= 0 {
 		return &session.Failure{What: "a broker without a login runs at " + nodes[i].address(),
 			Advice: "Give --secure=false to keep its clients working, or --secure, after which each client needs TLS and a password."}
@@ -186,7 +179,7 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	if w.size > 1 || w.secure {
 		w.common += noAutoCreation + "\n"
 	}
-	if err := w.ensemble.writeFiles(temporary); err != nil {
+	if err := writeSecretFiles(temporary, w.ensemble.files); err != nil {
 		return err
 	}
 	if w.secure {
@@ -259,9 +252,8 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	if err := w.ensemble.writeFiles(dir); err != nil {
-		return err
-	}
+	secrets := map[string][]byte{nodeFile: []byte(w.properties(n))}
+	maps.Copy(secrets, w.ensemble.files)
 	if w.secure {
 		// Use the same names as `barnabas cert server barnabas-node HOST`, so that the certificate can be renewed with that
 		// command: a running broker does not reload a certificate with different names.
@@ -270,19 +262,25 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 		if err != nil {
 			return err
 		}
-		if err := os.WriteFile(filepath.Join(dir, nodeKeyFile), pair.Joined(), 0o600); err != nil {
-			return err
-		}
+		secrets[nodeKeyFile] = pair.Joined()
 		if err := os.WriteFile(filepath.Join(dir, caFile), w.ca.Certificate(), 0o644); err != nil {
 			return err
 		}
 	}
 	if w.auditKey != nil {
-		if err := os.WriteFile(filepath.Join(dir, auditKeyFile), w.auditKey, 0o600); err != nil {
+		secrets[auditKeyFile] = w.auditKey
+	}
+	return writeSecretFiles(dir, secrets)
+}
+
+// writeSecretFiles writes files that only their owner may read.
+func writeSecretFiles(dir string, files map[string][]byte) error {
+	for name, data := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 			return err
 		}
 	}
-	return os.WriteFile(filepath.Join(dir, nodeFile), []byte(w.properties(n)), 0o600)
+	return nil
 }
 
 // addNodes adds nodes to a cluster that was planned before. givenLogDirs is empty without --log-dirs, and isChosen is true

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -76,15 +75,6 @@ func (z *plannedEnsemble) properties(secure bool) string {
 		text += "zookeeper.ssl.keystore.type=PEM\nzookeeper.ssl.keystore.location=" + configDir + "/" + nodeKeyFile + "\n"
 	}
 	return text
-}
-
-func (z *plannedEnsemble) writeFiles(dir string) error {
-	for name, data := range z.files {
-		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // loadEnsemble takes the ensemble from an existing plan. It rejects flags that differ from the plan.

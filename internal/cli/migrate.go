@@ -7,14 +7,14 @@ import (
 	"io"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/base/properties"
+	"github.com/spf13/cobra"
+
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/cli/migrate/kraft"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/spf13/cobra"
 )
 
 // MigrateCommands returns `barnabas migrate plan` and `barnabas migrate check` for a cluster in KRaft mode. supported are the
@@ -138,17 +138,13 @@ func (a *admin) readMigration(ctx context.Context, supported []metadata.FeatureR
 	return m, err
 }
 
-func readSettingsFiles(paths []string) (files []kraft.SettingsFile, err error) {
+func readSettingsFiles(paths []string) (files []kraft.SettingsFile, _ error) {
 	for _, path := range paths {
-		entries, err := properties.Read(path)
+		settings, err := session.ReadProperties(path)
 		if err != nil {
-			return nil, &session.Failure{What: "cannot read " + path, Cause: err}
+			return nil, err
 		}
-		file := kraft.SettingsFile{Path: path, Settings: map[string]string{}}
-		for _, p := range entries {
-			file.Settings[p.Name] = p.Value
-		}
-		files = append(files, file)
+		files = append(files, kraft.SettingsFile{Path: path, Settings: settings})
 	}
 	return files, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -59,11 +60,11 @@ func (e *env) logFactsFor(c *mirrorctl.Client, r mirrorapi.Report, isPlan bool) 
 }
 
 // describe returns the row for offsets of a partition.
-func (l logFacts) describe(topic string, p mirrorapi.Partition, given mirrorapi.GivenUp) ops.Dropped {
-	if facts, ok := l[protocol.TopicPartition{Topic: topic, Partition: p.Partition}]; ok {
-		return facts.Describe(given.OffsetRange)
+func (l logFacts) describe(topic string, partition int32, offsets metadata.OffsetRange) ops.Dropped {
+	if facts, ok := l[protocol.TopicPartition{Topic: topic, Partition: partition}]; ok {
+		return facts.Describe(offsets)
 	}
-	return ops.DroppedRange(topic, p.Partition, given.OffsetRange)
+	return ops.DroppedRange(topic, partition, offsets)
 }
 
 // describeGroupsBeyond returns the notes of a plan on the groups that a switch or a failback lowers, or that lose their offsets.
@@ -120,7 +121,7 @@ func writeGivenUp(w io.Writer, topics []mirrorapi.Topic, logs logFacts) {
 				if given.MustSave {
 					toSave += given.To - given.From
 				}
-				cells := droppedTable([]ops.Dropped{logs.describe(topic.Name, p, given)}).rows[0]
+				cells := droppedTable([]ops.Dropped{logs.describe(topic.Name, p.Partition, given.OffsetRange)}).rows[0]
 				t.addRow(append(cells, afterTruncation(p, given))...)
 			}
 		}

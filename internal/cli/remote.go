@@ -252,11 +252,7 @@ func describeLosses(ctx context.Context, a *admin, losses []adminapi.RemoteLoss)
 	defer cancel()
 	logs, _ := ops.ReadLogFacts(ctx, a.AsClient(), slices.Compact(partitions))
 	for _, l := range losses {
-		d := ops.DroppedRange(l.Topic, l.Partition, l.OffsetRange)
-		if facts, isKnown := logs[protocol.TopicPartition{Topic: l.Topic, Partition: l.Partition}]; isKnown {
-			d = facts.Describe(l.OffsetRange)
-		}
-		dropped = append(dropped, d)
+		dropped = append(dropped, logFacts(logs).describe(l.Topic, l.Partition, l.OffsetRange))
 	}
 	return dropped
 }

@@ -12,14 +12,15 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/term"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"golang.org/x/term"
 )
 
 // minTopInterval keeps top from putting constant load on a large cluster.
@@ -101,10 +102,9 @@ func (e *env) top(interval time.Duration, times int) error {
 		if err := e.showTop(now, times == 1); err != nil || n == times {
 			return err
 		}
-		select {
-		case <-e.Ctx.Done():
+		pause := max(interval, 5*time.Since(began)) - time.Since(began) // spend at most a fifth of the time on requests
+		if pace.Sleep(e.Ctx, pause) != nil {
 			return nil
-		case <-time.After(max(interval, 5*time.Since(began)) - time.Since(began)): // spend at most a fifth of the time on requests
 		}
 	}
 }
@@ -196,7 +196,6 @@ func (a *admin) addGroupsToSample(ctx context.Context, s, before *topSample) err
 	if len(errs) > 0 && len(listed) == 0 {
 		return errs[0]
 	}
-	listed = slices.CompactFunc(listed, func(a, b ops.Group) bool { return a.ID == b.ID })
 	old := map[string]groupLag{}
 	if before != nil {
 		for _, g := range before.Groups {
@@ -251,11 +250,7 @@ func truncateToScreen(text string, lines, columns int) string {
 			break
 		}
 		line = strings.TrimSuffix(line, "\n")
-		for utf8.RuneCountInString(line) > columns {
-			_, size := utf8.DecodeLastRuneInString(line)
-			line = line[:len(line)-size]
-		}
-		b.WriteString(line + "\n")
+		fmt.Fprintf(&b, "%.*s\n", columns, line)
 	}
 	return b.String()
 }

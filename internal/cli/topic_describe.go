@@ -38,20 +38,10 @@ func topicDescribeCommand() *command {
 }
 
 func filterPartitions(all []ops.TopicDescription, keep func(*ops.PartitionDescription) bool) []ops.TopicDescription {
-	kept := []ops.TopicDescription{}
-	for _, t := range all {
-		var some []ops.PartitionDescription
-		for i := range t.Partitions {
-			if keep(&t.Partitions[i]) {
-				some = append(some, t.Partitions[i])
-			}
-		}
-		if len(some) > 0 {
-			t.Partitions = some
-			kept = append(kept, t)
-		}
+	for i := range all {
+		all[i].Partitions = slices.DeleteFunc(all[i].Partitions, func(p ops.PartitionDescription) bool { return !keep(&p) })
 	}
-	return kept
+	return slices.DeleteFunc(all, func(t ops.TopicDescription) bool { return len(t.Partitions) == 0 })
 }
 
 func writeTopicDescription(t ops.TopicDescription, w io.Writer) {

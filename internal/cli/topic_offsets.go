@@ -179,16 +179,13 @@ func findNewStarts(ctx context.Context, a *admin, topic string, only []int32, of
 			before[p] = offset
 		}
 	} else {
-		if at == "" {
-			at = "latest"
-		}
 		// If every record is older than the given time, the lookup by time returns the log end offset, which may by then
 		// include newer records. So read the log end offset first, and use the lower of the two offsets.
 		end, err := a.ListEndOffsets(ctx, topic)
 		if err != nil {
 			return nil, session.WrapFailure(err, "cannot list offsets")
 		}
-		listed, err := recordio.OffsetsAt(ctx, a.Admin, at, []string{topic})
+		listed, err := recordio.OffsetsAt(ctx, a.Admin, cmp.Or(at, "latest"), []string{topic})
 		if err != nil {
 			return nil, err
 		}

@@ -88,24 +88,23 @@ func (f *FlagSet) Bool(p *bool, name string, short byte, usage string) {
 
 // Int64 declares a flag with a whole number.
 func (f *FlagSet) Int64(p *int64, name string, short byte, value, usage string) {
-	f.Add(name, short, value, usage, func(s string) (err error) {
-		if *p, err = strconv.ParseInt(s, 10, 64); err != nil {
-			err = fmt.Errorf("%q is not a whole number", s)
-		}
-		return err
-	})
+	f.Add(name, short, value, usage, setWholeNumber(p))
 }
 
 // Int32 declares a flag with a whole number of 32 bits.
 func (f *FlagSet) Int32(p *int32, name string, short byte, value, usage string) {
-	f.Add(name, short, value, usage, func(s string) error {
-		n, err := strconv.ParseInt(s, 10, 32)
-		if err != nil {
+	f.Add(name, short, value, usage, setWholeNumber(p))
+}
+
+func setWholeNumber[T int32 | int64](p *T) func(string) error {
+	return func(s string) error {
+		n, err := strconv.ParseInt(s, 10, 64)
+		if err != nil || int64(T(n)) != n {
 			return fmt.Errorf("%q is not a whole number", s)
 		}
-		*p = int32(n)
+		*p = T(n)
 		return nil
-	})
+	}
 }
 
 // Duration declares a flag with a duration such as 1h30m.
@@ -146,12 +145,8 @@ func (d *Flag) AddTo(flags *pflag.FlagSet) {
 // OptionalInt64 returns the setter for an optional integer flag. *p stays nil unless the flag is given.
 func OptionalInt64(p **int64) func(string) error {
 	return func(s string) error {
-		n, err := strconv.ParseInt(s, 10, 64)
-		if err != nil {
-			return fmt.Errorf("%q is not a whole number", s)
-		}
-		*p = &n
-		return nil
+		*p = new(int64)
+		return setWholeNumber(*p)(s)
 	}
 }
 

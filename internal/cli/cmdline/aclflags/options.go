@@ -82,20 +82,19 @@ func (o *Options) presetFlags(f *cmdline.FlagSet) {
 
 // checkFlagConflicts returns an error, in Kafka's words, for flags that cannot be combined.
 func (o *Options) checkFlagConflicts() error {
-	bad := func(text string) error { return &cmdline.UsageError{Message: text} }
 	if o.Producer && (len(o.operations) > 0 || len(o.DenyPrincipals) > 0 || len(o.DenyHosts) > 0) {
-		return bad(`Option "[producer]" can't be used with option "[operation]", "[deny-principal]" or "[deny-host]"`)
+		return cmdline.Usagef(`Option "[producer]" can't be used with option "[operation]", "[deny-principal]" or "[deny-host]"`)
 	}
 	if o.Consumer && (len(o.operations) > 0 || len(o.DenyPrincipals) > 0 || len(o.DenyHosts) > 0) {
-		return bad(`Option "[consumer]" can't be used with option "[operation]", "[deny-principal]" or "[deny-host]"`)
+		return cmdline.Usagef(`Option "[consumer]" can't be used with option "[operation]", "[deny-principal]" or "[deny-host]"`)
 	}
 	switch {
 	case o.Producer && len(o.topics) == 0:
-		return bad("With --producer you must specify a --topic")
+		return cmdline.Usagef("With --producer you must specify a --topic")
 	case o.idempotent && !o.Producer:
-		return bad("The --idempotent option is only available if --producer is set")
+		return cmdline.Usagef("The --idempotent option is only available if --producer is set")
 	case o.Consumer && (len(o.topics) == 0 || len(o.groups) == 0 || (!o.Producer && (o.cluster || len(o.transactionalIDs) > 0))):
-		return bad("With --consumer you must specify a --topic and a --group and no --cluster or --transactional-id option should be specified.")
+		return cmdline.Usagef("With --consumer you must specify a --topic and a --group and no --cluster or --transactional-id option should be specified.")
 	}
 	return nil
 }
@@ -196,33 +195,15 @@ func (o *Options) GroupedACLs(create bool) ([]Group, error) {
 		return nil, &cmdline.UsageError{Message: "You must provide at least one resource: " +
 			"--topic <topic> or --cluster or --group <group> or --delegation-token <Delegation Token ID>"}
 	}
-	var groups []Group
-	add := func(pattern Pattern, operations ...acl.Operation) error {
-		entries, err := o.aclCombinations(operations)
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(groups, func(g Group) bool { return g.Pattern.key() == pattern.key() })
-		if i < 0 {
-			i = len(groups)
-			groups = append(groups, Group{Pattern: pattern})
-		}
-		groups[i].Entries = append(groups[i].Entries, entries...)
-		return nil
-	}
+	var named []acl.Operation
 	if !o.Producer && !o.Consumer {
-		operations, err := o.namedOperations()
-		if err != nil {
+		if named, err = o.namedOperations(); err != nil {
 			return nil, err
 		}
-		for _, pattern := range patterns {
-			if err := add(pattern, operations...); err != nil {
-				return nil, err
-			}
-		}
 	}
+	var groups []Group
 	for _, pattern := range patterns {
-		var operations []acl.Operation
+		operations := named
 		switch {
 		case o.Producer && pattern.Kind == acl.TopicResource:
 			operations = []acl.Operation{acl.Write, acl.Describe, acl.Create}
@@ -237,11 +218,19 @@ func (o *Options) GroupedACLs(create bool) ([]Group, error) {
 		case o.Consumer && pattern.Kind == acl.GroupResource:
 			operations = append(operations, acl.Read)
 		}
-		if len(operations) > 0 {
-			if err := add(pattern, operations...); err != nil {
-				return nil, err
-			}
+		if len(operations) == 0 {
+			continue
 		}
+		entries, err := o.aclCombinations(operations)
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(groups, func(g Group) bool { return g.Pattern.String() == pattern.String() })
+		if i < 0 {
+			i = len(groups)
+			groups = append(groups, Group{Pattern: pattern})
+		}
+		groups[i].Entries = append(groups[i].Entries, entries...)
 	}
 	for i := range groups {
 		if err := groups[i].normalize(); err != nil {
@@ -277,8 +266,6 @@ func (p Pattern) String() string {
 	}
 	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", p.Kind, name, p.Type)
 }
-
-func (p Pattern) key() string { return p.String() }
 
 // filter returns a filter that matches all ACLs of the resource pattern.
 func (p Pattern) filter() acl.Filter {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/probe"
@@ -46,10 +47,8 @@ func (e *Env) awaitCluster() error {
 		if time.Since(began) > time.Second {
 			warn.Do(func() { fmt.Fprintln(e.Stderr, "barnabas: waiting for the cluster:", EscapeControls(err.Error())) })
 		}
-		select {
-		case <-e.Ctx.Done():
+		if pace.Sleep(e.Ctx, min(pause, left)) != nil {
 			return err
-		case <-time.After(min(pause, left)):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
@@ -196,10 +197,8 @@ func (e *Env) PollWithAdmin(interval, timeout time.Duration, fn func(ctx context
 		}
 		// An attempt can ask all brokers, and must not keep a slow cluster busy.
 		rest := min(2*time.Since(began), maxPollRest, time.Until(deadline))
-		select {
-		case <-e.Ctx.Done():
-			return e.Ctx.Err()
-		case <-time.After(max(interval, rest)):
+		if err := pace.Sleep(e.Ctx, max(interval, rest)); err != nil {
+			return err
 		}
 	}
 }
@@ -223,11 +222,7 @@ func (e *Env) WarnOfEavesdroppers() {
 	if e.Config == nil || e.Config.Protocol.TLS() {
 		return
 	}
-	for _, server := range e.Addresses() {
-		if isLoopback(server) {
-			continue
-		}
+	if slices.ContainsFunc(e.Addresses(), func(server string) bool { return !isLoopback(server) }) {
 		fmt.Fprintln(e.Stderr, "barnabas: warning: the connection is not encrypted; an eavesdropper could log in as the user")
-		return
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 )
@@ -77,10 +78,8 @@ func retryWhileRefused(dial dialFunc, bootstrap string, mayBeStarting func() boo
 			if address != bootstrap || !errors.Is(err, platform.ErrConnectionRefused) || !mayBeStarting() {
 				return conn, err
 			}
-			select {
-			case <-ctx.Done():
+			if pace.Sleep(ctx, startupRetryInterval) != nil {
 				return nil, err
-			case <-time.After(startupRetryInterval):
 			}
 		}
 	}

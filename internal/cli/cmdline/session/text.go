@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -26,9 +27,4 @@ func OrDash(n int64) string {
 }
 
 // TextOrDash returns s, or "-" if s is empty.
-func TextOrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func TextOrDash(s string) string { return cmp.Or(s, "-") }
