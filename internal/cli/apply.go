@@ -182,9 +182,7 @@ func writeApplyPlan(w io.Writer, plan *apply.Plan) {
 		c := &plan.Changes[i]
 		counts[c.Action]++
 		fmt.Fprintln(w, signs[c.Action], c.Kind, session.EscapeControls(c.Name))
-		for _, detail := range c.Details {
-			fmt.Fprintln(w, "   ", session.EscapeControls(detail))
-		}
+		printEach(w, "    ", c.Details)
 		if c.Risk != "" {
 			fmt.Fprintln(w, "    needs a confirmation:", c.Risk)
 		}
@@ -201,9 +199,7 @@ func writeApplyPlan(w io.Writer, plan *apply.Plan) {
 	for _, warning := range plan.Warnings {
 		fmt.Fprintln(w, "Warning:", session.EscapeControls(warning.Text))
 	}
-	for _, note := range plan.Notes {
-		fmt.Fprintln(w, "Note:", session.EscapeControls(note))
-	}
+	printEach(w, "Note: ", plan.Notes)
 	switch {
 	case plan.Agrees() && plan.HasUnknownPermissions:
 		fmt.Fprintln(w, "No changes, but the declared users may have permissions that the files lack.")

@@ -98,9 +98,7 @@ func backupFailure(err error) error {
 }
 
 func (e *env) printWarnings(warnings []string) {
-	for _, warning := range warnings {
-		fmt.Fprintln(e.Stderr, "barnabas: warning:", session.EscapeControls(warning))
-	}
+	printEach(e.Stderr, "barnabas: warning: ", warnings)
 }
 
 // writeManifest prints a summary of a backup.

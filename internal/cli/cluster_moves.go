@@ -278,9 +278,7 @@ func warnOfUncopyablePartitions(s *ops.State, w io.Writer, moves []ops.Move) {
 			lost.Add(p)
 		}
 	}
-	for _, line := range lost.AppendLine(nil, "these partitions cannot be copied until a broker with an in-sync replica is back") {
-		fmt.Fprintln(w, "barnabas: warning: "+session.EscapeControls(line))
-	}
+	printEach(w, "barnabas: warning: ", lost.AppendLine(nil, "these partitions cannot be copied until a broker with an in-sync replica is back"))
 }
 
 // checkDiskSpace rejects moves that would fill a broker's disks.
@@ -311,7 +309,6 @@ func warnOfNoSpareReplica(s *ops.State, w io.Writer, moves []ops.Move) {
 			tight.Add(p)
 		}
 	}
-	for _, line := range tight.AppendLine(nil, "unless you lower min.insync.replicas, these partitions will reject writes while one of their brokers is down") {
-		fmt.Fprintln(w, "barnabas: warning: "+session.EscapeControls(line))
-	}
+	const problem = "unless you lower min.insync.replicas, these partitions will reject writes while one of their brokers is down"
+	printEach(w, "barnabas: warning: ", tight.AppendLine(nil, problem))
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
@@ -60,9 +59,7 @@ The exit code is 0 if it can, and 4 if it cannot yet. With --as-node, BROKER def
 					verdict = "broker %d cannot be restarted now\n"
 				}
 				fmt.Fprintf(w, verdict, id)
-				for _, line := range slices.Concat(v.Reasons, v.Outage) {
-					fmt.Fprintln(w, "  "+session.EscapeControls(line))
-				}
+				printEach(w, "  ", slices.Concat(v.Reasons, v.Outage))
 			}, !v.CanRestart)
 		},
 	}

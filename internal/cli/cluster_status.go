@@ -194,9 +194,7 @@ func (s *clusterStatus) writeTo(w io.Writer) {
 		verdict = ops.FormatCount(len(s.Problems), "problem")
 	}
 	fmt.Fprintf(w, "cluster %s  %s  %s, %d being reassigned\n", session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Partitions, "partition"), s.Moving)
-	for _, p := range slices.Concat(s.Problems, s.clusterNotices) {
-		fmt.Fprintln(w, "  "+session.EscapeControls(p))
-	}
+	printEach(w, "  ", slices.Concat(s.Problems, s.clusterNotices))
 	writeApplications(w, s.applications, time.Now(), s.columns)
 	fmt.Fprintln(w)
 	t := newTable(">BROKER", "ADDRESS", "RACK", "STATE", "METADATA", ">LEADS", ">REPLICAS", ">IN SYNC")

@@ -98,12 +98,8 @@ func writeVerdict(w io.Writer, v kraft.Verdict) {
 		verdict = "Go: "
 	}
 	fmt.Fprintln(w, verdict+v.Step)
-	for _, line := range v.Reasons {
-		fmt.Fprintln(w, "  "+session.EscapeControls(line))
-	}
-	for _, line := range v.Notes {
-		fmt.Fprintln(w, "  note: "+session.EscapeControls(line))
-	}
+	printEach(w, "  ", v.Reasons)
+	printEach(w, "  note: ", v.Notes)
 }
 
 func writeMigrationPlan(w io.Writer, p kraft.Plan) {
@@ -121,9 +117,7 @@ func writeMigrationPlan(w io.Writer, p kraft.Plan) {
 		if len(section.lines) > 0 {
 			fmt.Fprintf(w, "\n%s:\n", section.heading)
 		}
-		for _, line := range section.lines {
-			fmt.Fprintln(w, "  "+session.EscapeControls(line))
-		}
+		printEach(w, "  ", section.lines)
 	}
 	fmt.Fprintln(w)
 	writeVerdict(w, p.Next)

@@ -12,7 +12,6 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
-	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -22,12 +21,6 @@ import (
 
 // namesInLine is the number of names after which a line only counts the others. The JSON has all.
 const namesInLine = 20
-
-// printLine writes a line that may contain names or messages from the source cluster. The source is not trusted, so control characters are
-// escaped before they reach the terminal.
-func printLine(w io.Writer, format string, args ...any) {
-	fmt.Fprintln(w, session.EscapeControls(fmt.Sprintf(format, args...)))
-}
 
 func abbreviateNames(names []string) string {
 	if len(names) <= namesInLine {
@@ -57,12 +50,8 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 		}
 		writeDifferences(w, r)
 		writeSkipped(w, r)
-		for _, problem := range r.ACLProblems {
-			printLine(w, "problem with %s", problem)
-		}
-		for _, note := range r.Notes {
-			printLine(w, "%s", note)
-		}
+		printEach(w, "problem with ", r.ACLProblems)
+		printEach(w, "", r.Notes)
 		if executed && failure == nil {
 			fmt.Fprintln(w, done)
 		}
@@ -135,10 +124,7 @@ func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
 
 // formatLagRecords marks a lag that is only a lower bound, because the source has not responded lately.
 func formatLagRecords(lag int64, isExact bool) string {
-	if isExact {
-		return formatNumber(lag)
-	}
-	return formatNumber(lag) + "+"
+	return formatNumber(lag) + textIf(!isExact, "+")
 }
 
 func writeMirrorList(w io.Writer, all []mirrorapi.Summary) {
@@ -175,29 +161,16 @@ func writeMirrors(w io.Writer, all []mirrorapi.Report) {
 }
 
 func writeMirrorHead(w io.Writer, r mirrorapi.Report) {
-	head := fmt.Sprintf("mirror %s: %s from %s", r.Name, strings.Join(r.Topics, " "), r.From)
-	if r.BytesPerSecond > 0 {
-		head += ", at most " + formatSize(r.BytesPerSecond) + "/s on each broker"
-	}
-	if r.ACLs {
-		head += ", with ACLs"
-	}
-	if r.Paused {
-		head += ", paused"
-	}
-	if r.Closed {
-		head += ", closed for new topics"
-	}
-	printLine(w, "%s", head)
+	printLine(w, "mirror %s: %s from %s%s%s%s%s", r.Name, strings.Join(r.Topics, " "), r.From,
+		textIf(r.BytesPerSecond > 0, ", at most "+formatSize(r.BytesPerSecond)+"/s on each broker"),
+		textIf(r.ACLs, ", with ACLs"), textIf(r.Paused, ", paused"), textIf(r.Closed, ", closed for new topics"))
 	s, lag := r.Summary(), ""
 	if s.ReadOnly > 0 {
 		lag = fmt.Sprintf("; lag %v and %s records", s.LagTime(), formatLagRecords(s.Lag, s.IsLagExact))
 	}
 	printLine(w, "%s read-only and %d writable, %s, %s%s; %s", ops.FormatCount(s.ReadOnly, "topic"), s.Writable,
 		ops.FormatCount(s.Partitions, "partition"), ops.FormatCount(s.Groups, "group"), lag, ops.FormatCount(s.Problems, "problem"))
-	for _, problem := range r.Problems {
-		printLine(w, "%s", problem)
-	}
+	printEach(w, "", r.Problems)
 	for _, h := range r.Holds {
 		printLine(w, "%s", h.Text(r.Name))
 	}

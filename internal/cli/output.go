@@ -93,6 +93,19 @@ func asSections[T any](items []T, write func(T, io.Writer)) func(io.Writer) {
 	}
 }
 
+// printLine writes a line that may contain names or messages from clients or from another cluster. These are not trusted, so
+// control characters are escaped before they reach the terminal.
+func printLine(w io.Writer, format string, args ...any) {
+	fmt.Fprintln(w, session.EscapeControls(fmt.Sprintf(format, args...)))
+}
+
+// printEach is printLine for each of some texts, after a prefix.
+func printEach(w io.Writer, prefix string, texts []string) {
+	for _, text := range texts {
+		printLine(w, "%s%s", prefix, text)
+	}
+}
+
 // printText prints a text. The function that writes it checks no errors: the buffer keeps the first one, and printText returns it.
 func (e *env) printText(text func(io.Writer)) error {
 	w := bufio.NewWriter(e.Stdout)
@@ -105,7 +118,12 @@ func (e *env) show(v any, text func(io.Writer)) error {
 	if e.output != "json" {
 		return e.printText(text)
 	}
-	enc := json.NewEncoder(e.Stdout)
+	return WriteJSON(e.Stdout, v)
+}
+
+// WriteJSON writes a result as -o json shows it.
+func WriteJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
@@ -133,9 +151,9 @@ func (e *env) showPartial(v any, text func(io.Writer), parts int, err error) err
 	return errors.Join(err, e.show(v, text))
 }
 
-// textIf returns text for a cell that marks some rows, and "" for the others.
-func textIf(isMarked bool, text string) string {
-	if isMarked {
+// textIf returns a text that only some cells or lines have, and "" for the others.
+func textIf(condition bool, text string) string {
+	if condition {
 		return text
 	}
 	return ""

@@ -72,9 +72,7 @@ func (e *env) printPlanWarnings(warnings []ops.Warning) {
 }
 
 func (e *env) printOutcomes(results ops.Results) {
-	for _, line := range results.Lines() {
-		printLine(e.Stderr, "%s", line)
-	}
+	printEach(e.Stderr, "", results.Lines())
 }
 
 // withoutKinds leaves out the warnings that a command shows in its own way.

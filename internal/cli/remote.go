@@ -83,9 +83,7 @@ cannot, or if consumers stop before lost records. It needs DescribeConfigs on th
 
 func (s remoteStatus) writeTo(w io.Writer) {
 	writeStoreStatus(w, s.RemoteStoreStatus)
-	for _, failure := range s.Failures {
-		fmt.Fprintln(w, session.EscapeControls(failure))
-	}
+	printEach(w, "", s.Failures)
 	if len(s.Silent) > 0 {
 		fmt.Fprintf(w, "%s did not respond, so failures there are not known\n", incident.NameBrokers(s.Silent))
 	}

@@ -56,9 +56,7 @@ func writeSecurityReport(w io.Writer, r *securityreport.Report) {
 	if len(r.NotSeen) > 0 {
 		fmt.Fprintln(w, "\n== Not seen")
 	}
-	for _, part := range r.NotSeen {
-		fmt.Fprintln(w, session.EscapeControls(part))
-	}
+	printEach(w, "", r.NotSeen)
 	if len(r.Findings) > 0 {
 		fmt.Fprintln(w, "\n== Findings")
 	}

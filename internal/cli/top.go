@@ -271,9 +271,7 @@ func (s *topSample) writeTo(w io.Writer, lines int) {
 	if more := len(shown) - topProblems; more > 0 {
 		shown = append(shown[:topProblems], fmt.Sprintf("and %d more: see `barnabas cluster status`", more))
 	}
-	for _, p := range shown {
-		fmt.Fprintln(w, "  "+session.EscapeControls(p))
-	}
+	printEach(w, "  ", shown)
 	if clients := s.Clients[:min(len(s.Clients), max(3, lines/8))]; len(clients) > 0 {
 		fmt.Fprintln(w)
 		clientTable(clients).writeTo(w)

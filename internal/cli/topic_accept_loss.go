@@ -51,9 +51,7 @@ func acceptLoss(ctx context.Context, a *admin, specs []string) error {
 }
 
 func (r lossResult) writeTo(w io.Writer) {
-	for _, obstacle := range r.Obstacles {
-		fmt.Fprintln(w, session.EscapeControls(obstacle))
-	}
+	printEach(w, "", r.Obstacles)
 	if len(r.Losses)+len(r.Obstacles) == 0 {
 		fmt.Fprintln(w, "no records of these partitions are known to be lost")
 	}

@@ -139,9 +139,7 @@ func topicsInUse(users map[string]ops.TopicUsers) map[string][]string {
 }
 
 func printUsers(w io.Writer, users []string) {
-	for _, name := range users {
-		fmt.Fprintln(w, "  in use by "+session.EscapeControls(name))
-	}
+	printEach(w, "  in use by ", users)
 }
 
 // topicDeletion is one run of `topic delete`.

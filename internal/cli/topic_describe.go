@@ -45,18 +45,8 @@ func filterPartitions(all []ops.TopicDescription, keep func(*ops.PartitionDescri
 }
 
 func writeTopicDescription(t ops.TopicDescription, w io.Writer) {
-	line := fmt.Sprintf("topic %s", session.EscapeControls(t.Name))
-	if t.ID != "" {
-		line += "  id " + t.ID
-	}
-	line += fmt.Sprintf("  %s  %s", ops.FormatCount(len(t.Partitions), "partition"), ops.FormatCount(t.ReplicationFactor, "replica"))
-	if t.SizeBytes >= 0 {
-		line += "  " + formatSize(t.SizeBytes)
-	}
-	if t.Internal {
-		line += "  internal"
-	}
-	fmt.Fprintln(w, line)
+	printLine(w, "topic %s%s  %s  %s%s%s", t.Name, textIf(t.ID != "", "  id "+t.ID), ops.FormatCount(len(t.Partitions), "partition"),
+		ops.FormatCount(t.ReplicationFactor, "replica"), textIf(t.SizeBytes >= 0, "  "+formatSize(t.SizeBytes)), textIf(t.Internal, "  internal"))
 	if t.Mirror != "" {
 		fmt.Fprintf(w, "  a mirror that takes no writes, in the state %s: see `barnabas mirror describe`\n", session.EscapeControls(string(t.Mirror)))
 	}

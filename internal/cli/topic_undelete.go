@@ -397,9 +397,7 @@ func (u *topicUndeletion) writePlan(w io.Writer) {
 	if u.change.Incomplete > 0 {
 		fmt.Fprintln(w, "No running broker has all records of the marked partitions. With --accept-loss, new records get the offsets from END on.")
 	}
-	for _, line := range u.Lowered {
-		printLine(w, "  %s", line)
-	}
+	printEach(w, "  ", u.Lowered)
 	if len(u.AbsentBrokers) > 0 {
 		printLine(w, "No response from %s.", incident.NameBrokers(u.AbsentBrokers))
 	}
@@ -407,9 +405,7 @@ func (u *topicUndeletion) writePlan(w io.Writer) {
 		fmt.Fprintln(w, "Transactions whose outcome is not known are aborted in this topic, also if their producers commit them.")
 	}
 	printLine(w, "Who may read %s:", u.Name)
-	for _, line := range u.Access {
-		fmt.Fprintln(w, "  "+session.EscapeControls(line))
-	}
+	printEach(w, "  ", u.Access)
 	if u.Taken != nil {
 		u.Taken.writeTo(w)
 		if u.mayReplaceTaken() {

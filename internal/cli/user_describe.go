@@ -45,9 +45,7 @@ func (e *env) showUser(u *ops.UserDescription) error {
 		ACLs []ops.NamedACL `json:"acls"`
 	}{u, ops.NameACLs(u.ACLs)}
 	err := e.showVerdict(result, func(w io.Writer) { writeUser(w, u, time.Now()) }, len(u.NotSeen) > 0)
-	for _, part := range u.NotSeen {
-		printLine(e.Stderr, "not seen: %s", part)
-	}
+	printEach(e.Stderr, "not seen: ", u.NotSeen)
 	return err
 }
 
@@ -117,8 +115,6 @@ func (e *env) printClientSettings(ctx context.Context, a *admin, user, client st
 		registry = strings.Join(urls, ",")
 	}
 	settings := login.SettingsOf(client, registry)
-	for _, hint := range login.Hints() {
-		printLine(e.Stderr, "%s", hint)
-	}
+	printEach(e.Stderr, "", login.Hints())
 	return e.reportDone(settings, settings.Text)
 }

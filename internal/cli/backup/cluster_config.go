@@ -21,42 +21,15 @@ type ClusterConfig struct {
 	Users    []User            `json:"users"` // never restored: brokers do not return passwords
 }
 
-// ACL is an ACL with the names that Kafka's tools use.
-type ACL struct {
-	ResourceType string `json:"resourceType"`
-	ResourceName string `json:"resourceName"`
-	PatternType  string `json:"patternType"`
-	Principal    string `json:"principal"`
-	Permission   string `json:"permission"`
-	Operation    string `json:"operation"`
-	Host         string `json:"host"`
-}
-
-// Binding returns the ACL as a restore creates it. Names that do not exist become values that Validate rejects.
-func (a ACL) Binding() *acl.Binding {
-	return &acl.Binding{
-		ResourceType: acl.ParseResourceType(a.ResourceType),
-		ResourceName: a.ResourceName,
-		PatternType:  acl.ParsePatternType(a.PatternType),
-		Principal:    a.Principal,
-		Host:         a.Host,
-		Operation:    acl.ParseOperation(a.Operation),
-		Permission:   acl.ParsePermission(a.Permission),
-	}
-}
-
-// Quota is the quotas of one entity.
-type Quota struct {
-	Entity map[string]*string `json:"entity"` // keys: user, client-id, ip; a null value means the default entity
-	Values map[string]float64 `json:"values"`
-}
-
-// User is a SCRAM credential without its password.
-type User struct {
-	User       string `json:"user"`
-	Mechanism  string `json:"mechanism"`
-	Iterations int32  `json:"iterations"`
-}
+// A backup stores these as JSON, so their fields must not change.
+type (
+	// ACL is an ACL with the names that Kafka's tools use.
+	ACL = ops.NamedACL
+	// Quota is the quotas of one entity.
+	Quota = ops.EntityQuotas
+	// User is a SCRAM credential without its password.
+	User = ops.ScramCredential
+)
 
 // read fills in the configuration of a cluster, and returns warnings about settings that cannot be read.
 func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []string, err error) {
@@ -79,13 +52,8 @@ func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []s
 	if err != nil {
 		return nil, err
 	}
-	for _, q := range quotas {
-		c.Quotas = append(c.Quotas, Quota{Entity: q.Entity, Values: q.Values})
-	}
-	credentials, err := ops.ScramUsers(ctx, source.admin().AsClient())
-	for _, credential := range credentials {
-		c.Users = append(c.Users, User(credential))
-	}
+	c.Quotas = append(c.Quotas, quotas...)
+	c.Users, err = ops.ScramUsers(ctx, source.admin().AsClient())
 	return warnings, err
 }
 
@@ -93,20 +61,8 @@ func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []s
 func (c *Cluster) acls(ctx context.Context) (all []ACL, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	everything := acl.Everything
-	bindings, err := c.admin().DescribeACLs(ctx, &everything)
-	for _, b := range bindings {
-		all = append(all, ACL{
-			ResourceType: b.ResourceType.Name(),
-			ResourceName: b.ResourceName,
-			PatternType:  b.PatternType.Name(),
-			Principal:    b.Principal,
-			Permission:   b.Permission.Name(),
-			Operation:    b.Operation.Name(),
-			Host:         b.Host,
-		})
-	}
-	return all, err
+	bindings, err := c.admin().DescribeACLs(ctx, &acl.Everything)
+	return append(all, ops.NameACLs(bindings)...), err
 }
 
 // missingACLs returns the wanted ACLs that the cluster lacks, or an error if it cannot create them.

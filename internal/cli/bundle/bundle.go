@@ -18,10 +18,10 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
@@ -200,22 +200,13 @@ func writeArchive(ctx context.Context, w io.Writer, parts []archiveFile) (missin
 	archive := tar.NewWriter(z)
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	type result struct {
-		data []byte
-		err  error
-	}
-	results := make([]result, len(parts))
-	var reading sync.WaitGroup
-	for i, p := range parts {
-		reading.Go(func() { results[i].data, results[i].err = p.read(limited) })
-	}
-	reading.Wait()
+	contents, errs := ops.AskEach(parts, func(p archiveFile) ([]byte, error) { return p.read(limited) })
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	for i, p := range parts {
-		data := results[i].data
-		if err := results[i].err; err != nil {
+		data := contents[i]
+		if err := errs[i]; err != nil {
 			missing = append(missing, fmt.Sprintf("%s: %v", p.name, err))
 			data = append(data, fmt.Sprintf("not complete: %v\n", err)...)
 		}

@@ -32,10 +32,5 @@ func (x *examination) checkHTTPListener(ctx context.Context, key string, l confi
 	}
 	check := security.CheckListener(ctx, x.c, l, x.o.Offline)
 	x.checkDirectoryGroups(l, check)
-	switch {
-	case check.TLSErr != nil:
-		x.add("certificate", Problem, "", "listener %s: %v", l.Name, check.TLSErr)
-	case check.TLS != nil:
-		x.checkCertificate(l, check.TLS)
-	}
+	x.checkTLS(l, check)
 }

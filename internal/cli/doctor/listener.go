@@ -24,12 +24,7 @@ func (x *examination) checkListener(ctx context.Context, l config.Listener) {
 		x.checkAdvertisedAddress(ctx, l, running)
 	}
 	check := security.CheckListener(ctx, x.c, l, x.o.Offline)
-	switch {
-	case check.TLSErr != nil:
-		x.add("certificate", Problem, "", "listener %s: %v", l.Name, check.TLSErr)
-	case check.TLS != nil:
-		x.checkCertificate(l, check.TLS)
-	}
+	x.checkTLS(l, check)
 	if check.AnonymousErr != nil {
 		x.add("security", Problem, "", "listener %s: %v", l.Name, check.AnonymousErr)
 	}
@@ -178,7 +173,15 @@ func isLoopback(host string) bool {
 // soon is how long before a certificate expires the report warns of it.
 const soon = 30 * 24 * time.Hour
 
-// checkCertificate checks the certificates that a listener shows its clients.
+// checkTLS checks the certificates that a listener shows its clients, if it has TLS.
+func (x *examination) checkTLS(l config.Listener, check security.ListenerCheck) {
+	if check.TLSErr != nil {
+		x.add("certificate", Problem, "", "listener %s: %v", l.Name, check.TLSErr)
+	} else if check.TLS != nil {
+		x.checkCertificate(l, check.TLS)
+	}
+}
+
 func (x *examination) checkCertificate(l config.Listener, s *tlsconf.Server) {
 	for _, w := range s.Warnings() {
 		x.add("certificate", Warning, "", "listener %s: %s", l.Name, w)
@@ -270,12 +273,7 @@ func (x *examination) checkChain(l config.Listener, raw [][]byte) {
 		}
 	}
 	usage := chain[0].ExtKeyUsage
-	for _, u := range usage {
-		if u == x509.ExtKeyUsageServerAuth || u == x509.ExtKeyUsageAny {
-			return
-		}
-	}
-	if len(usage) > 0 {
+	if len(usage) > 0 && !slices.Contains(usage, x509.ExtKeyUsageServerAuth) && !slices.Contains(usage, x509.ExtKeyUsageAny) {
 		x.add("certificate", Problem, "", "listener %s: the certificate is not for servers (extended key usage)", l.Name)
 	}
 }
@@ -323,10 +321,8 @@ func (x *examination) reportClientSettings(l config.Listener) {
 // recommendedMechanism returns the mechanism that the report recommends.
 func recommendedMechanism(mechanisms []string) string {
 	for _, m := range []string{"SCRAM-SHA-512", "SCRAM-SHA-256", "GSSAPI", "OAUTHBEARER", "PLAIN"} {
-		for _, have := range mechanisms {
-			if have == m {
-				return m
-			}
+		if slices.Contains(mechanisms, m) {
+			return m
 		}
 	}
 	return "PLAIN"

@@ -8,13 +8,13 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // errRejected means that a broker has accepted a connection, and that TLS or the login has then failed. A node with such a file would
@@ -146,34 +146,26 @@ func (x *examination) fetchBrokersAndDefaults(ctx context.Context, dialer *inter
 func (x *examination) fetchPeerSettings(ctx context.Context, dialer *interbroker.Dialer, brokers []kmsg.MetadataResponseBroker) map[int32]drift.Settings {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	all := map[int32]drift.Settings{}
-	var mu sync.Mutex // guards all and the report
-	var asking sync.WaitGroup
-	for _, b := range brokers {
-		if b.NodeID == x.start.NodeID {
-			continue
+	others := slices.DeleteFunc(slices.Clone(brokers), func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == x.start.NodeID })
+	settings, errs := ops.AskEach(others, func(b kmsg.MetadataResponseBroker) (none drift.Settings, _ error) {
+		address := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+		conn, err := x.s.ConnectBroker(ctx, dialer, address)
+		if err != nil {
+			return none, asRejection(address, err)
 		}
-		asking.Go(func() {
-			var settings drift.Settings
-			address := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-			conn, err := x.s.ConnectBroker(ctx, dialer, address)
-			err = asRejection(address, err)
-			if err == nil {
-				defer func() { _ = conn.Close() }()
-				settings, err = drift.Ask(ctx, conn, b.NodeID)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case errors.Is(err, errRejected):
-				x.add("brokers", Problem, rejectionAdvice, "%v", err)
-			case err != nil:
-				x.add("settings", Skipped, "", "the settings of broker %d are not known: %v", b.NodeID, err)
-			default:
-				all[b.NodeID] = settings
-			}
-		})
+		defer func() { _ = conn.Close() }()
+		return drift.Ask(ctx, conn, b.NodeID)
+	})
+	all := map[int32]drift.Settings{}
+	for i, b := range others {
+		switch err := errs[i]; {
+		case errors.Is(err, errRejected):
+			x.add("brokers", Problem, rejectionAdvice, "%v", err)
+		case err != nil:
+			x.add("settings", Skipped, "", "the settings of broker %d are not known: %v", b.NodeID, err)
+		default:
+			all[b.NodeID] = settings[i]
+		}
 	}
-	asking.Wait()
 	return all
 }

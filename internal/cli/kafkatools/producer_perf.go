@@ -15,12 +15,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // producerPerf holds the options of kafka-producer-perf-test.
@@ -233,10 +235,7 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 		if o.throughput > 0 {
 			due := began.Add(time.Duration(float64(i+1) / o.throughput * float64(time.Second)))
 			if early := time.Until(due); early > time.Millisecond { // shorter waits accumulate until they are worth a sleep
-				select {
-				case <-time.After(early):
-				case <-e.Ctx.Done():
-				}
+				_ = pace.Sleep(e.Ctx, early) // the next round notices an interrupt
 			}
 		}
 	}

@@ -31,9 +31,7 @@ func (t *quotaTarget) check() error {
 			return &cmdline.UsageError{Message: "The entity type " + kind + " cannot be combined with another; only users and clients can"}
 		}
 	}
-	slice := slices.Clone(t.types)
-	slices.Sort(slice)
-	if len(slices.Compact(slice)) != len(t.types) || (len(t.types) > 1 && slices.Contains(t.types, "ips")) {
+	if len(slices.Compact(slices.Sorted(slices.Values(t.types)))) != len(t.types) || (len(t.types) > 1 && slices.Contains(t.types, "ips")) {
 		return &cmdline.UsageError{Message: "Give each entity type only once, and do not combine ips with another type"}
 	}
 	if len(t.names) > len(t.types) {
@@ -57,18 +55,7 @@ func (e *env) runQuotaConfigs(ctx context.Context, a *admin, t quotaTarget, alte
 	if len(pairs)+len(del) == 0 {
 		return &cmdline.UsageError{Message: "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter"}
 	}
-	isScram := func(key string) bool { return ops.ParseScramMechanism(key) != 0 }
-	scram := 0
-	for _, kv := range pairs {
-		if isScram(kv[0]) {
-			scram++
-		}
-	}
-	for _, key := range del {
-		if isScram(key) {
-			scram++
-		}
-	}
+	scram := countPasswords(add) + countPasswords(del)
 	switch {
 	case scram == 0:
 		err = a.kafkaAlterQuotas(ctx, t, pairs, del)
@@ -90,6 +77,16 @@ func (e *env) runQuotaConfigs(ctx context.Context, a *admin, t quotaTarget, alte
 		fmt.Fprintf(e.Stdout, "Completed updating config for %s %s.\n", t.types[0][:len(t.types[0])-1], t.names[0])
 	}
 	return nil
+}
+
+// countPasswords returns how many of some settings, each as KEY or KEY=VALUE, are SCRAM credentials.
+func countPasswords(settings []string) (count int) {
+	for _, setting := range settings {
+		if key, _, _ := strings.Cut(setting, "="); ops.ParseScramMechanism(key) != 0 {
+			count++
+		}
+	}
+	return count
 }
 
 var scramText = sync.OnceValue(func() *regexp.Regexp {

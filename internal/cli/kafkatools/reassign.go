@@ -12,13 +12,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // reassignOptions holds the options of kafka-reassign-partitions.
@@ -268,33 +270,16 @@ func planJSON(plan []ops.Move) []byte {
 // fillCurrentLogDirs sets LogDirs in each move to the directories that currently hold the replicas, or to "any" where that is
 // unknown.
 func (a *admin) fillCurrentLogDirs(ctx context.Context, plan []ops.Move) error {
-	dirs := map[int32]kadm.DescribedLogDirs{}
+	cache := logDirCache{}
 	for i := range plan {
 		m := &plan[i]
 		m.LogDirs = nil
 		for _, id := range m.To {
-			if _, known := dirs[id]; !known {
-				dirs[id], _ = a.DescribeBrokerLogDirs(ctx, id, nil) // the error is ignored, because the broker may be down
-			}
-			name := "any"
-			if p, there := currentReplica(dirs[id], m.Topic, m.Partition); there {
-				name = p.Dir
-			}
-			m.LogDirs = append(m.LogDirs, name)
+			present, _, _ := a.findReplica(ctx, cache, logDirTarget{broker: id, partition: m.Partition, topic: m.Topic}) // the broker may be down
+			m.LogDirs = append(m.LogDirs, cmp.Or(present, "any"))
 		}
 	}
 	return ctx.Err()
-}
-
-// currentReplica finds the replica of a partition in the log directories of a broker. It skips a future replica, which is the copy that
-// will replace the current one.
-func currentReplica(dirs kadm.DescribedLogDirs, topic string, partition int32) (found kadm.DescribedLogDirPartition, there bool) {
-	for _, dir := range dirs {
-		if p, ok := dir.Topics[topic][partition]; ok && !p.IsFuture {
-			return p, true
-		}
-	}
-	return found, false
 }
 
 func (a *admin) executeReassignment(ctx context.Context, s *ops.State, plan []ops.Move, o *reassignOptions) error {
@@ -456,6 +441,23 @@ func logDirTargets(plan []ops.Move) []logDirTarget {
 	return all
 }
 
+// logDirCache has the log directories of the brokers that have been asked.
+type logDirCache map[int32]kadm.DescribedLogDirs
+
+// findReplica returns the directory that has a replica now, or "" if none has. isMoving is true if t.dir has a future replica,
+// which is the copy that will replace the present one.
+func (a *admin) findReplica(ctx context.Context, cache logDirCache, t logDirTarget) (present string, isMoving bool, err error) {
+	if _, isAsked := cache[t.broker]; !isAsked {
+		cache[t.broker], err = a.LogDirs(ctx, t.broker)
+	}
+	for _, dir := range cache[t.broker] {
+		if p, isThere := dir.Topics[t.topic][t.partition]; isThere && !p.IsFuture {
+			present = p.Dir
+		}
+	}
+	return present, cache[t.broker][t.dir].Topics[t.topic][t.partition].IsFuture, err
+}
+
 // moveToLogDirs moves replicas to the log directories that a plan names. A new replica takes some time to appear on its
 // broker, so each request is retried until timeout has elapsed.
 func (a *admin) moveToLogDirs(ctx context.Context, targets []logDirTarget, timeout time.Duration) error {
@@ -473,10 +475,8 @@ func (a *admin) moveToLogDirs(ctx context.Context, targets []logDirTarget, timeo
 				}
 				return reassignError("Error: Failed to alter dir for %s-%d-%d: %v", t.topic, t.partition, t.broker, err)
 			}
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(100 * time.Millisecond):
+			if err := pace.Sleep(ctx, 100*time.Millisecond); err != nil {
+				return err
 			}
 		}
 		fmt.Fprintf(a.env.Stdout, "Successfully started moving log directory to %s for replica %s-%d with broker %d \n", t.dir, t.topic, t.partition, t.broker)
@@ -504,26 +504,23 @@ func (a *admin) verifyReassignment(ctx context.Context, s *ops.State, plan []ops
 		}
 	}
 	fmt.Fprintln(out)
-	dirs := map[int32]kadm.DescribedLogDirs{}
+	cache := logDirCache{}
 	for _, t := range logDirTargets(plan) {
-		if _, known := dirs[t.broker]; !known {
-			var err error
-			if dirs[t.broker], err = a.LogDirs(ctx, t.broker); err != nil {
-				return err
-			}
+		present, isMoving, err := a.findReplica(ctx, cache, t)
+		if err != nil {
+			return err
 		}
-		here, there := currentReplica(dirs[t.broker], t.topic, t.partition)
 		name := fmt.Sprintf("%s-%d", t.topic, t.partition)
-		switch future := dirs[t.broker][t.dir].Topics[t.topic][t.partition]; {
-		case there && here.Dir == t.dir:
+		switch {
+		case present != "" && present == t.dir:
 			fmt.Fprintf(out, "Reassignment of replica %s-%d completed successfully.\n", name, t.broker)
-		case future.IsFuture:
+		case isMoving:
 			moving = true
 			fmt.Fprintf(out, "Reassignment of replica %s-%d is still in progress.\n", name, t.broker)
-		case !there:
+		case present == "":
 			fmt.Fprintf(out, "Partition %s cannot be found in any live log directory on broker %d.\n", name, t.broker)
 		default:
-			fmt.Fprintf(out, "Partition %s on broker %d is not being moved from log dir %s to %s.\n", name, t.broker, here.Dir, t.dir)
+			fmt.Fprintf(out, "Partition %s on broker %d is not being moved from log dir %s to %s.\n", name, t.broker, present, t.dir)
 		}
 	}
 	if moving || o.preserveThrottles {
@@ -554,16 +551,14 @@ func (a *admin) cancelReassignment(ctx context.Context, s *ops.State, plan []ops
 // cancelLogDirMoves ends the plan's moves between log directories: it asks for the directory that each replica is still in.
 func (a *admin) cancelLogDirMoves(ctx context.Context, plan []ops.Move, timeout time.Duration) error {
 	var back []logDirTarget
-	dirs := map[int32]kadm.DescribedLogDirs{}
+	cache := logDirCache{}
 	for _, t := range logDirTargets(plan) {
-		if _, known := dirs[t.broker]; !known {
-			var err error
-			if dirs[t.broker], err = a.LogDirs(ctx, t.broker); err != nil {
-				return err
-			}
+		present, isMoving, err := a.findReplica(ctx, cache, t)
+		if err != nil {
+			return err
 		}
-		if here, there := currentReplica(dirs[t.broker], t.topic, t.partition); there && dirs[t.broker][t.dir].Topics[t.topic][t.partition].IsFuture {
-			t.dir = here.Dir
+		if present != "" && isMoving {
+			t.dir = present
 			back = append(back, t)
 		}
 	}

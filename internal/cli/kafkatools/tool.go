@@ -14,7 +14,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // env is the session of one tool.
@@ -130,9 +129,7 @@ func Run(name string, args []string, s session.Streams) int {
 	var own *toolError
 	var usage *cmdline.UsageError
 	switch {
-	case err == nil:
-		return session.ExitOK
-	case errors.Is(err, errHelp):
+	case err == nil, errors.Is(err, errHelp):
 		return session.ExitOK
 	case errors.As(err, &own):
 		if own.stdout {
@@ -227,15 +224,4 @@ func topicNameMatcher(pattern string) (func(string) bool, error) {
 		return nil, &cmdline.UsageError{Message: fmt.Sprintf("%s is an invalid regex.", pattern)}
 	}
 	return re.MatchString, nil
-}
-
-// brokerErrorMessage returns the broker's message about a rejected request.
-func brokerErrorMessage(code int16, message *string) string {
-	if message != nil && *message != "" {
-		return *message
-	}
-	if e := kerr.TypedErrorForCode(code); e != nil {
-		return e.Description
-	}
-	return fmt.Sprintf("error %d", code)
 }

@@ -185,7 +185,7 @@ func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *topicsOptions) 
 func asTopicsError(err error) error {
 	failure, isOfRequest := errors.AsType[*ops.Error](err)
 	if code, isRejected := errors.AsType[*kerr.Error](err); isOfRequest && isRejected {
-		return topicsError("%s", brokerErrorMessage(code.Code, &failure.Message))
+		return topicsError("%s", cmp.Or(failure.Message, code.Description))
 	}
 	return err
 }

@@ -7,8 +7,10 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
@@ -17,8 +19,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/zkstore"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // addZooKeeperFlag declares --zookeeper, which scripts for Kafka 2 use. The tool finds a broker there, and sends its requests to that.
@@ -99,11 +99,7 @@ func isBrokerOf(ctx context.Context, address, clusterID string) bool {
 // setsOnlyPasswords reports whether a change of kafka-configs sets SCRAM passwords of one user, and nothing else.
 func (t *quotaTarget) setsOnlyPasswords(add, del []string) bool {
 	isOneUser := slices.Equal(t.types, []string{"users"}) && len(t.names) == 1 && t.names[0] != ""
-	hasOtherKey := slices.ContainsFunc(add, func(setting string) bool {
-		key, _, _ := strings.Cut(setting, "=")
-		return ops.ParseScramMechanism(key) == 0
-	})
-	return isOneUser && len(add) > 0 && len(del) == 0 && !hasOtherKey
+	return isOneUser && len(add) > 0 && len(del) == 0 && countPasswords(add) == len(add)
 }
 
 // setPasswordsInZooKeeper needs no broker: scripts create the first users before the brokers start.

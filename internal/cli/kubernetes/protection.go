@@ -68,19 +68,12 @@ func (c Change) findReduction(set *statefulSet, run Runner) error {
 
 // readStored asks the cluster for its ACLs and its dynamic list of groups.
 func readStored(run Runner) (stored protection.Stored, err error) {
-	ask := func(result any, args ...string) error {
-		var resp bytes.Buffer
-		if err := run(&resp, append(args, "-o", "json")...); err != nil {
-			return err
-		}
-		return json.Unmarshal(resp.Bytes(), result)
-	}
 	var acls []struct{ Principal, Permission string }
-	if err := ask(&acls, "acl", "list"); err != nil {
+	if err := run.decode(&acls, "acl", "list"); err != nil {
 		return stored, err
 	}
 	var settings []struct{ Name, Value string }
-	if err := ask(&settings, "config", "describe", "cluster"); err != nil {
+	if err := run.decode(&settings, "config", "describe", "cluster"); err != nil {
 		return stored, err
 	}
 	permissions := map[string]acl.Permission{"Allow": acl.Allow, "Deny": acl.Deny}
@@ -97,6 +90,18 @@ func readStored(run Runner) (stored protection.Stored, err error) {
 		}
 	}
 	return stored, nil
+}
+
+// decode runs a command with -o json, and decodes its output.
+func (run Runner) decode(result any, args ...string) error {
+	var out bytes.Buffer
+	if err := run(&out, append(args, "-o", "json")...); err != nil {
+		return err
+	}
+	if err := json.Unmarshal(out.Bytes(), result); err != nil {
+		return fmt.Errorf("read the output of %q: %w", args, err)
+	}
+	return nil
 }
 
 // load returns the configuration of the variables that matter for the protection, or nil if they do not show it.

@@ -1,8 +1,6 @@
 package kubernetes
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,14 +53,10 @@ func (c Change) checkStore(set *statefulSet, run Runner) error {
 
 // checkMove asks a cluster that was prepared to leave ZooKeeper where its metadata is, and rejects the other store.
 func checkMove(to store, size int, run Runner) error {
-	var resp bytes.Buffer
-	if err := run(&resp, "cluster", "status", "-o", "json"); err != nil {
-		return fmt.Errorf("only the running cluster can say whether it has left ZooKeeper: %w", err)
-	}
 	type broker struct{ State, Metadata string }
 	var status struct{ Brokers []broker }
-	if err := json.Unmarshal(resp.Bytes(), &status); err != nil {
-		return fmt.Errorf("read the status of the cluster: %w", err)
+	if err := run.decode(&status, "cluster", "status"); err != nil {
+		return fmt.Errorf("only the running cluster can say whether it has left ZooKeeper: %w", err)
 	}
 	hasLeft := slices.ContainsFunc(status.Brokers, func(b broker) bool { return b.Metadata != "" })
 	serving := slices.DeleteFunc(status.Brokers, func(b broker) bool { return b.State != "serving" })

@@ -43,7 +43,7 @@ func (c *command) leave(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if m.Move.State != zkstore.MoveIdle && !c.execute {
+	if m.Move.State != zkstore.MoveIdle && !c.Execute {
 		return c.plan(ctx)
 	}
 	if m.Move.State == zkstore.MoveIdle {
@@ -54,13 +54,13 @@ func (c *command) leave(ctx context.Context) error {
 			fmt.Fprint(c.stdout, text)
 			return ErrReported
 		}
-		if !c.execute {
-			fmt.Fprintf(c.stdout, leavePlanText, summaryLine(m), c.freezeLimit, m.Brokers[0].Voters)
+		if !c.Execute {
+			fmt.Fprintf(c.stdout, leavePlanText, summaryLine(m), c.FreezeLimit, m.Brokers[0].Voters)
 			return nil
 		}
-		fmt.Fprintf(c.stdout, "%s\nFreezing the metadata for at most %v.\n", summaryLine(m), c.freezeLimit)
+		fmt.Fprintf(c.stdout, "%s\nFreezing the metadata for at most %v.\n", summaryLine(m), c.FreezeLimit)
 	}
-	move, err := zkstore.Leave(ctx, options, m, c.freezeLimit)
+	move, err := zkstore.Leave(ctx, options, m, c.FreezeLimit)
 	if err != nil {
 		return fmt.Errorf("the brokers commit or abort the move by themselves, and barnabas migrate plan shows the result: %w", errors.Join(ctx.Err(), err))
 	}

@@ -17,20 +17,17 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/owner"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/properties"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
-// command holds the options of one invocation of `barnabas migrate`.
+// command is one invocation of `barnabas migrate`.
 type command struct {
-	config        *config.Config
-	bootstrap     string
-	commandConfig string
-	wait          time.Duration
-	freezeLimit   time.Duration
-	execute       bool
-	stdout        io.Writer
+	Options
+	config *config.Config
+	stdout io.Writer
 }
 
 // ErrReported means that a step has failed and has already printed the reason.
@@ -50,7 +47,7 @@ type Options struct {
 // Run runs one step of a migration: plan, leave, copy, cancel, verify or offsets. It returns nil if the next step can be done, or
 // nothing differs.
 func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err error) {
-	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, wait: o.Wait, freezeLimit: o.FreezeLimit, execute: o.Execute, stdout: stdout}
+	c := &command{Options: o, stdout: stdout}
 	run := map[string]func(context.Context) error{"plan": c.plan, "leave": c.leave, "copy": c.copy,
 		"cancel": c.cancel, "verify": c.verify, "offsets": c.commitZooKeeperOffsets}[step]
 	if run == nil {
@@ -102,7 +99,7 @@ func (c *command) readZooKeeper(ctx context.Context) (*zkstore.Metadata, error) 
 
 // plan prints the plan once its next step can be taken, or the wait is over.
 func (c *command) plan(ctx context.Context) error {
-	for deadline := time.Now().Add(c.wait); ; {
+	for deadline := time.Now().Add(c.Wait); ; {
 		m, err := c.readZooKeeper(ctx)
 		if err != nil {
 			return err
@@ -156,12 +153,8 @@ func (c *command) readStoppedCluster(ctx context.Context) (*zkstore.Metadata, er
 		return nil, errors.New("the cluster has begun to leave ZooKeeper while it ran: start the brokers, which finish or abort that move")
 	}
 	if len(m.Brokers) > 0 || m.Controller >= 0 {
-		var ids []string
-		for _, b := range m.Brokers {
-			ids = append(ids, fmt.Sprint(b.ID))
-		}
 		return nil, fmt.Errorf("stop all brokers first; still registered in ZooKeeper: %s. "+
-			"A broker that was killed stays registered until its session has expired", strings.Join(ids, ", "))
+			"A broker that was killed stays registered until its session has expired", ops.JoinIDs(brokerIDs(m), ", "))
 	}
 	if len(m.Unfinished) > 0 {
 		return nil, fmt.Errorf("start the brokers again and wait until this is done:\n  %s", strings.Join(m.Unfinished, "\n  "))

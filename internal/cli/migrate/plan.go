@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
@@ -81,8 +83,7 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 	}
 	table := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "\nBROKER\tPROGRAM\tCONTROLLER\tLISTENS\tREPLICAS IN SYNC")
-	var apache []int32
-	var silent []string
+	var apache, silent []int32
 	for _, b := range m.Brokers {
 		program := "Barnabas"
 		if !b.IsOurs {
@@ -90,7 +91,7 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 		}
 		listens := isListening(ctx, b.Broker)
 		if !listens {
-			silent = append(silent, strconv.Itoa(int(b.ID)))
+			silent = append(silent, b.ID)
 		}
 		if counts[b.ID] == nil {
 			counts[b.ID] = &replicaCounts{}
@@ -98,19 +99,13 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%d of %d\n", b.ID, program, yesOrNo(b.ID == m.Controller), yesOrNo(listens), counts[b.ID].inSync, counts[b.ID].all)
 	}
 	_ = table.Flush()
-	var missing []int32
-	for id := range counts {
-		if !slices.ContainsFunc(m.Brokers, func(b zkstore.RegisteredBroker) bool { return b.ID == id }) {
-			missing = append(missing, id)
-		}
-	}
-	slices.Sort(missing)
+	missing := ops.Without(slices.Sorted(maps.Keys(counts)), brokerIDs(m))
 	out.WriteString("\n")
 	switch {
 	case len(missing) > 0:
 		fmt.Fprintf(&out, "Wait: brokers %d have partitions but are not running. Start them, and run this command again.\n", missing)
 	case len(silent) > 0:
-		fmt.Fprintf(&out, "Wait: brokers %s do not accept connections. Run this command again when they do.\n", strings.Join(silent, ", "))
+		fmt.Fprintf(&out, "Wait: brokers %s do not accept connections. Run this command again when they do.\n", ops.JoinIDs(silent, ", "))
 	case behind > 0:
 		fmt.Fprintf(&out, "Wait: %d partitions are not in sync on all their brokers, the first is %s. Run this command again later.\n", behind, firstBehind)
 	case m.Controller < 0:
@@ -141,24 +136,21 @@ func yesOrNo(is bool) string {
 	return "no"
 }
 
+// brokerIDs returns the ids of the brokers that are registered in ZooKeeper.
+func brokerIDs(m *zkstore.Metadata) (ids []int32) {
+	for _, b := range m.Brokers {
+		ids = append(ids, b.ID)
+	}
+	return ids
+}
+
 // summaryLine returns one line that counts the cluster's topics, users, ACLs, quotas and tokens.
 func summaryLine(m *zkstore.Metadata) string {
-	acls := 0
 	users := map[string]bool{}
-	quotas := 0
-	tokens := 0
-	for range m.Image.ACLs() {
-		acls++
-	}
 	for c := range m.Image.ScramCredentials() {
 		users[c.User] = true
 	}
-	for range m.Image.AllQuotas() {
-		quotas++
-	}
-	for range m.Image.DelegationTokens() {
-		tokens++
-	}
+	acls, quotas, tokens := slices.Collect(m.Image.ACLs()), maps.Collect(m.Image.AllQuotas()), slices.Collect(m.Image.DelegationTokens())
 	return fmt.Sprintf("Cluster %s in ZooKeeper: %d topics with %d partitions, %d users, %d ACLs, quotas of %d entities, %d delegation tokens.",
-		m.Image.ClusterID(), m.Image.TopicCount(), m.Image.PartitionCount(), len(users), acls, quotas, tokens)
+		m.Image.ClusterID(), m.Image.TopicCount(), m.Image.PartitionCount(), len(users), len(acls), len(quotas), len(tokens))
 }

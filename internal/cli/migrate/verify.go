@@ -9,16 +9,18 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // verify compares the metadata in ZooKeeper with the metadata that the running brokers report. It renders both as lines of
@@ -34,15 +36,10 @@ func (c *command) verify(ctx context.Context) error {
 	}
 	defer client.Close()
 	here := metadataLines(m.Image)
-	there, err := describeRunningBrokers(ctx, kadm.NewClient(client))
+	there, err := describeRunningBrokers(ctx, ops.NewAdmin(client, time.Minute, nil), m.Image)
 	if err != nil {
 		return err
 	}
-	settings, err := describeClientSettings(ctx, client, m.Image)
-	if err != nil {
-		return err
-	}
-	there = append(there, settings...)
 	lost, added := difference(here, there), difference(there, here)
 	for _, line := range lost {
 		fmt.Fprintln(c.stdout, "only in ZooKeeper:     ", line)
@@ -60,12 +57,12 @@ func (c *command) verify(ctx context.Context) error {
 
 // connect makes a client of the running cluster.
 func (c *command) connect(more ...kgo.Opt) (*kgo.Client, error) {
-	properties, err := clientconf.Load(c.commandConfig, nil, clientconf.Options{Getenv: os.Getenv})
+	properties, err := clientconf.Load(c.CommandConfig, nil, clientconf.Options{Getenv: os.Getenv})
 	if err != nil {
 		return nil, err
 	}
 	options := append(properties.Kgo(), kgo.DisableClientMetrics(),
-		kgo.SeedBrokers(config.BootstrapAddresses(cmp.Or(c.bootstrap, properties.BootstrapServers, "localhost:9092"))...))
+		kgo.SeedBrokers(config.BootstrapAddresses(cmp.Or(c.Bootstrap, properties.BootstrapServers, "localhost:9092"))...))
 	return kgo.NewClient(append(options, more...)...)
 }
 
@@ -159,9 +156,10 @@ func displayValue(key string, value *string) string {
 }
 
 // describeRunningBrokers queries the running brokers and renders their metadata in the same format as the function metadataLines.
-func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []string, err error) {
+// It asks only for those of the clientResources that have settings in m.
+func describeRunningBrokers(ctx context.Context, a *ops.Admin, m *metadata.Image) (lines []string, err error) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	all, err := client.Metadata(ctx)
+	all, err := a.TopicMetadata(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -173,120 +171,60 @@ func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []s
 			add(topicLine, all.Cluster, t.Topic, protocol.UUID(t.ID), p.Partition, p.Replicas)
 		}
 	}
-	if len(all.Topics) > 0 {
-		configs, err := client.DescribeTopicConfigs(ctx, all.Topics.Names()...)
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range configs {
-			if r.Err != nil {
-				return nil, fmt.Errorf("settings of topic %s: %w", r.Name, r.Err)
-			}
-			for _, c := range r.Configs {
-				if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
-					add(topicKeyLine, r.Name, c.Key, c.MaybeValue())
-				}
-			}
-		}
+
+	brokers := []string{""} // for the settings of all brokers
+	for _, b := range all.Brokers {
+		brokers = append(brokers, fmt.Sprint(b.NodeID))
 	}
-	defaults, err := client.DescribeBrokerConfigs(ctx)
+	req := ops.ConfigsRequest(kmsg.ConfigResourceTypeBroker, brokers)
+	req.Resources = append(req.Resources, ops.ConfigsRequest(kmsg.ConfigResourceTypeTopic, all.Topics.Names()).Resources...)
+	for kind := range clientResources {
+		req.Resources = append(req.Resources, ops.ConfigsRequest(kmsg.ConfigResourceType(kind), m.ConfigNames(kind)).Resources...)
+	}
+	resources, err := a.DescribeConfigs(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	each, err := client.DescribeBrokerConfigs(ctx, all.Brokers.NodeIDs()...)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range append(defaults, each...) {
-		if r.Err != nil {
-			return nil, fmt.Errorf("settings of broker %q: %w", r.Name, r.Err)
-		}
-		source := kmsg.ConfigSourceDynamicBrokerConfig
-		if r.Name == "" {
-			source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
-		}
+	for _, r := range resources {
 		for _, c := range r.Configs {
-			if c.Source == source && !metadata.IsNodeState(c.Key) { // the first Barnabas broker adds those keys
-				add(brokerKeyLine, r.Name, c.Key, displayValue(c.Key, c.Value))
+			// A resource also lists what it inherits. The default of all brokers is the own setting only of the one without a name.
+			isOfAllBrokers := c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig && r.ResourceName == ""
+			isOfBroker := c.Source == kmsg.ConfigSourceDynamicBrokerConfig && r.ResourceType == kmsg.ConfigResourceTypeBroker && r.ResourceName != ""
+			switch value := *cmp.Or(c.Value, new("")); {
+			case (isOfAllBrokers || isOfBroker) && !metadata.IsNodeState(c.Name): // the first Barnabas broker adds those keys
+				add(brokerKeyLine, r.ResourceName, c.Name, displayValue(c.Name, c.Value))
+			case c.Source == kmsg.ConfigSourceDynamicTopicConfig:
+				add(topicKeyLine, r.ResourceName, c.Name, value)
+			case (c.Source == kmsg.ConfigSourceGroupConfig || c.Source == kmsg.ConfigSourceClientMetricsConfig) && c.Value != nil:
+				add(clientKeyLine, clientResources[metadata.ResourceType(r.ResourceType)], r.ResourceName, c.Name, value)
 			}
 		}
 	}
-	security, err := querySecurityLines(ctx, client)
-	lines = append(lines, security...)
+
+	acls, err := a.DescribeACLs(ctx, &acl.Everything)
+	if err != nil && !errors.Is(err, kerr.SecurityDisabled) {
+		return nil, err
+	}
+	for _, b := range acls {
+		add(aclLine, b.ResourceType, b.PatternType, b.ResourceName, b.Principal, b.Host, b.Operation, b.Permission)
+	}
+	credentials, err := ops.ScramUsers(ctx, a.AsClient())
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range credentials {
+		add(userLine, c.User, ops.ParseScramMechanism(c.Mechanism), c.Iterations)
+	}
+	quotas, err := ops.QuotasOf(ctx, a.AsClient(), nil, false)
+	for _, q := range quotas {
+		var names []string
+		for _, kind := range slices.Sorted(maps.Keys(q.Entity)) {
+			names = append(names, entityText(kind, *cmp.Or(q.Entity[kind], new(""))))
+		}
+		for key, value := range q.Values {
+			add(quotaLine, strings.Join(names, " "), key, value)
+		}
+	}
 	slices.Sort(lines)
 	return lines, err
-}
-
-// describeClientSettings queries the brokers for those of the clientResources that have settings in m.
-func describeClientSettings(ctx context.Context, client *kgo.Client, m *metadata.Image) (lines []string, _ error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for kind := range clientResources {
-		for _, name := range m.ConfigNames(kind) {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceType(kind), ResourceName: name})
-		}
-	}
-	if len(req.Resources) == 0 {
-		return nil, nil
-	}
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Resources {
-		for _, c := range r.Configs {
-			isOwn := c.Source == kmsg.ConfigSourceGroupConfig || c.Source == kmsg.ConfigSourceClientMetricsConfig
-			if isOwn && c.Value != nil {
-				lines = append(lines, fmt.Sprintf(clientKeyLine, clientResources[metadata.ResourceType(r.ResourceType)], r.ResourceName, c.Name, *c.Value))
-			}
-		}
-	}
-	slices.Sort(lines)
-	return lines, ops.ConfigsError(resp.Resources)
-}
-
-func querySecurityLines(ctx context.Context, client *kadm.Client) (lines []string, err error) {
-	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	acls, err := client.DescribeACLs(ctx,
-		kadm.NewACLs().AnyResource().Allow().AllowHosts().Deny().DenyHosts().Operations().ResourcePatternType(kadm.ACLPatternAny))
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range acls {
-		if r.Err != nil && !errors.Is(r.Err, kerr.SecurityDisabled) {
-			return nil, fmt.Errorf("ACLs: %w", r.Err)
-		}
-		for _, a := range r.Described {
-			add(aclLine, a.Type, a.Pattern, a.Name, a.Principal, a.Host, a.Operation, a.Permission)
-		}
-	}
-	users, err := client.DescribeUserSCRAMs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, u := range users {
-		if u.Err != nil {
-			return nil, fmt.Errorf("user %s: %w", u.User, u.Err)
-		}
-		for _, c := range u.CredInfos {
-			add(userLine, u.User, c.Mechanism, c.Iterations)
-		}
-	}
-	quotas, err := client.DescribeClientQuotas(ctx, false, nil)
-	if err != nil {
-		return nil, err
-	}
-	for _, q := range quotas {
-		names := map[string]string{}
-		for _, e := range q.Entity {
-			name := ""
-			if e.Name != nil {
-				name = *e.Name
-			}
-			names[e.Type] = entityText(e.Type, name)
-		}
-		for _, v := range q.Values {
-			add(quotaLine, strings.Join(slices.Sorted(maps.Values(names)), " "), v.Key, v.Value)
-		}
-	}
-	return lines, nil
 }

@@ -1,18 +1,15 @@
 package nodecmd
 
 import (
-	"context"
-	"encoding/json"
 	"io"
 	"log/slog"
 	"os"
-	"os/signal"
-	"syscall"
+
+	"github.com/spf13/cobra"
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/doctor"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/spf13/cobra"
 )
 
 func doctorCommand(s cli.Streams) *cobra.Command {
@@ -50,16 +47,13 @@ type doctorFlags struct {
 func runDoctor(options config.Options, imports, offline, asJSON bool, stdout io.Writer) int {
 	options.Environ = os.Environ()
 	options.SecureListeners, options.ForStart = true, true
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signalContext()
 	defer stop()
 	setRuntimeMemoryLimit(slog.New(slog.DiscardHandler)) // as a start would
 	report := doctor.Examine(ctx, doctor.Options{System: doctor.RealSystem(), Load: options, Offline: offline, Import: imports})
 	var err error
 	if asJSON {
-		enc := json.NewEncoder(stdout)
-		enc.SetEscapeHTML(false)
-		enc.SetIndent("", "  ")
-		err = enc.Encode(report)
+		err = cli.WriteJSON(stdout, report)
 	} else {
 		_, err = report.WriteTo(stdout)
 	}

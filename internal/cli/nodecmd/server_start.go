@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,10 +30,7 @@ func runKafkaServerStart(args []string, s cli.Streams, version string) int {
 }
 
 func startInBackground(args []string) error {
-	dir := os.Getenv("LOG_DIR")
-	if dir == "" {
-		dir = "logs"
-	}
+	dir := cmp.Or(os.Getenv("LOG_DIR"), "logs")
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}

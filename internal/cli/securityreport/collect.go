@@ -114,7 +114,9 @@ func (c *cluster) readEncryption(ctx context.Context, a *ops.Admin) {
 				failure = kerr.ErrorForCode(r.ErrorCode)
 				continue
 			}
-			encrypted[r.ResourceName] = new(strings.EqualFold(valueOf(r, metadata.EncryptionKey), "true"))
+			encrypted[r.ResourceName] = new(slices.ContainsFunc(r.Configs, func(e kmsg.DescribeConfigsResponseResourceConfig) bool {
+				return e.Name == metadata.EncryptionKey && e.Value != nil && metadata.IsTrue(*e.Value)
+			}))
 		}
 	}
 	for i := range c.topics {
@@ -123,15 +125,6 @@ func (c *cluster) readEncryption(ctx context.Context, a *ops.Admin) {
 	if failure != nil {
 		c.addMissing("The encryption of %s, for which DescribeConfigs on the topic is needed: %v", ops.FormatCount(len(c.topics)-len(encrypted), "topic"), failure)
 	}
-}
-
-func valueOf(r kmsg.DescribeConfigsResponseResource, name string) string {
-	for _, e := range r.Configs {
-		if e.Name == name && e.Value != nil {
-			return strings.TrimSpace(*e.Value)
-		}
-	}
-	return ""
 }
 
 func (c *cluster) askBrokers(ctx context.Context, through *ops.Cluster, brokers []ops.Broker) {

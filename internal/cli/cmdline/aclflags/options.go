@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // DeletionFilters returns the filters for the ACLs that the flags select for deletion.
@@ -315,13 +316,8 @@ func (g *Group) Filters() []acl.Filter {
 		return []acl.Filter{g.Pattern.filter()}
 	}
 	var list []acl.Filter
-	for i := range g.Entries {
-		f, e := g.Pattern.filter(), &g.Entries[i]
-		f.Principal = &e.Principal
-		f.Host = &e.Host
-		f.Operation = e.Operation
-		f.Permission = e.Permission
-		list = append(list, f)
+	for _, b := range g.Bindings() {
+		list = append(list, ops.FilterOf(b))
 	}
 	return list
 }
