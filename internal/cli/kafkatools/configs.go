@@ -213,9 +213,44 @@ func (e *env) kafkaDescribeConfigs(ctx context.Context, a *admin, k kafkaEntity,
 	case err != nil:
 		return err
 	}
-	return e.ForEach(names, func(ctx context.Context, name string) error {
-		return e.kafkaDescribeEntity(ctx, a, k, name, all)
-	})
+	for some := range slices.Chunk(names, topicsPerDescribe) {
+		if k.plural == "topics" && len(some) > 1 && e.kafkaDescribeAtOnce(a, k, some, all) {
+			continue
+		}
+		err := e.ForEach(some, func(ctx context.Context, name string) error { return e.kafkaDescribeEntity(ctx, a, k, name, all) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// topicsPerDescribe keeps a response, which has all settings with their synonyms, at about a megabyte.
+const topicsPerDescribe = 200
+
+// kafkaDescribeAtOnce describes topics with one request. If that fails, it prints nothing and returns false. The caller then asks for one
+// at a time, so that the output ends at the topic with the error, as that of Kafka's tool does.
+func (e *env) kafkaDescribeAtOnce(a *admin, k kafkaEntity, names []string, all bool) bool {
+	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+	defer cancel()
+	resources, err := describeWithSynonyms(ctx, a, k, names...)
+	if err != nil {
+		return false
+	}
+	byName := map[string][]kmsg.DescribeConfigsResponseResource{}
+	for _, r := range resources {
+		byName[r.ResourceName] = append(byName[r.ResourceName], r)
+	}
+	for _, name := range names {
+		e.printEntity(k, name, all, byName[name])
+	}
+	return true
+}
+
+func describeWithSynonyms(ctx context.Context, a *admin, k kafkaEntity, names ...string) ([]kmsg.DescribeConfigsResponseResource, error) {
+	req := ops.ConfigsRequest(k.kind, names)
+	req.IncludeSynonyms = true
+	return a.DescribeConfigs(ctx, req)
 }
 
 func listEntities(ctx context.Context, a *admin, k kafkaEntity) (names []string, err error) {
@@ -248,12 +283,14 @@ func listEntities(ctx context.Context, a *admin, k kafkaEntity) (names []string,
 }
 
 func (e *env) kafkaDescribeEntity(ctx context.Context, a *admin, k kafkaEntity, name string, all bool) error {
-	req := ops.ConfigsRequest(k.kind, []string{name})
-	req.IncludeSynonyms = true
-	resources, err := a.DescribeConfigs(ctx, req)
-	if err != nil {
-		return err
+	resources, err := describeWithSynonyms(ctx, a, k, name)
+	if err == nil {
+		e.printEntity(k, name, all, resources)
 	}
+	return err
+}
+
+func (e *env) printEntity(k kafkaEntity, name string, all bool, resources []kmsg.DescribeConfigsResponseResource) {
 	if name == "" {
 		fmt.Fprintf(e.Stdout, "Default configs for %s in the cluster are:\n", k.plural)
 	} else {
@@ -281,7 +318,6 @@ func (e *env) kafkaDescribeEntity(ctx context.Context, a *admin, k kafkaEntity, 
 			fmt.Fprintf(e.Stdout, "  %s=%s sensitive=%t synonyms={%s}\n", c.Name, stringOrNull(c.Value), c.IsSensitive, strings.Join(synonyms, ", "))
 		}
 	}
-	return nil
 }
 
 func javaSourceName(s kmsg.ConfigSource) string {

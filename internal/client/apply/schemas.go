@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -70,20 +71,24 @@ func (c *Cluster) effectiveLevel(ctx context.Context, subject string) (sr.Compat
 
 // readDeclaredSchemas asks the registry for each declared schema, because only it knows which texts are the same schema.
 func (c *Cluster) readDeclaredSchemas(ctx context.Context, d *Declaration, s *State) error {
-	for _, l := range d.Levels {
+	var mu sync.Mutex // for s.Levels
+	err := inParallel(ctx, d.Levels, func(ctx context.Context, l Level) error {
 		level, err := c.ownLevel(ctx, l.Subject)
-		if err != nil {
-			return err
-		}
+		mu.Lock()
+		defer mu.Unlock()
 		if level != 0 {
 			s.Levels[l.Subject] = level
 		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	last, lookups := map[string]*Schema{}, make([]*schemaLookup, len(d.Schemas))
 	for i := range d.Schemas {
 		last[d.Schemas[i].Subject], lookups[i] = &d.Schemas[i], &schemaLookup{declared: &d.Schemas[i]}
 	}
-	err := inParallel(ctx, lookups, func(ctx context.Context, l *schemaLookup) error {
+	err = inParallel(ctx, lookups, func(ctx context.Context, l *schemaLookup) error {
 		return c.lookUp(ctx, l, last[l.declared.Subject] == l.declared)
 	})
 	for _, l := range lookups {

@@ -20,6 +20,42 @@ type forecast struct {
 	levels   map[string]sr.CompatibilityLevel // that the plan has set
 	added    map[string][]sr.Schema           // that the plan has registered
 	existing map[string]*presentSubject       // read when first needed
+	verdicts map[*Change]*verdict             // see askAhead
+}
+
+// verdict is the registry's response to a check of a schema against what it has now.
+type verdict struct {
+	sr.CheckCompatibilityResult
+	err error
+}
+
+func (f *forecast) ask(ctx context.Context, c *Change) verdict {
+	result, err := f.Registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), c.Name, -2, c.schema.Schema) // -2: as a registration does
+	return verdict{result, err}
+}
+
+// askAhead gets the verdicts on the schemas without references in parallel. Whether the others need one depends on the changes before them.
+func (f *forecast) askAhead(ctx context.Context, p *Plan) error {
+	var changes []*Change
+	f.verdicts = map[*Change]*verdict{}
+	for i := range p.Changes {
+		if c := &p.Changes[i]; c.step == registerSchema && len(c.schema.Schema.References) == 0 {
+			changes, f.verdicts[c] = append(changes, c), &verdict{}
+		}
+	}
+	return inParallel(ctx, changes, func(ctx context.Context, c *Change) error {
+		v := f.verdicts[c]
+		*v = f.ask(ctx, c)
+		return v.failure(c)
+	})
+}
+
+// failure returns an error if the response says nothing about the schema.
+func (v *verdict) failure(c *Change) error {
+	if status := ops.RegistryStatus(v.err); v.err == nil || status == http.StatusNotFound || status == http.StatusUnprocessableEntity {
+		return nil
+	}
+	return Problem{c.at, fmt.Sprintf("cannot check the schema of subject %s: %v", c.Name, v.err)}
 }
 
 // presentSubject is what a registry has of a subject.
@@ -38,6 +74,9 @@ var (
 // validateSchemas checks that the new schemas are valid and compatible.
 func (r *run) validateSchemas(ctx context.Context, p *Plan) error {
 	f := &forecast{run: r, levels: map[string]sr.CompatibilityLevel{}, added: map[string][]sr.Schema{}, existing: map[string]*presentSubject{}}
+	if err := f.askAhead(ctx, p); err != nil {
+		return err
+	}
 	for i := range p.Changes {
 		switch c := &p.Changes[i]; c.step {
 		case setLevel:
@@ -78,13 +117,17 @@ func (f *forecast) validate(ctx context.Context, c *Change) error {
 		f.noteIncompatible(c, problems)
 		return err
 	}
-	resp, err := f.Registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), c.Name, -2, c.schema.Schema) // -2: as a registration does
-	isNew := ops.RegistryStatus(err) == http.StatusNotFound
+	resp := f.verdicts[c]
+	if resp == nil {
+		resp = new(f.ask(ctx, c))
+	}
+	if err := resp.failure(c); err != nil {
+		return err
+	}
+	isNew := ops.RegistryStatus(resp.err) == http.StatusNotFound
 	switch {
-	case ops.RegistryStatus(err) == http.StatusUnprocessableEntity:
-		f.problems.Add(c.at, "the schema of subject %s is invalid: %v", c.Name, err)
-	case err != nil && !isNew:
-		return Problem{c.at, fmt.Sprintf("cannot check the schema of subject %s: %v", c.Name, err)}
+	case ops.RegistryStatus(resp.err) == http.StatusUnprocessableEntity:
+		f.problems.Add(c.at, "the schema of subject %s is invalid: %v", c.Name, resp.err)
 	case len(resp.Messages) > 0 && strings.HasPrefix(resp.Messages[0], "Invalid schema"): // how Confluent's API reports it
 		f.problems.Add(c.at, "the schema of subject %s is invalid: %s", c.Name, resp.Messages[0])
 	case f.levels[c.Name] != 0 || len(f.added[c.Name]) > 0 || c.schema.Suspended != nil:
