@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -275,11 +276,20 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 	default:
 		w.Header().Set("Content-Type", "application/vnd.kafka.v2+json")
 	}
+	if text, ok := body.(encodedResponse); ok {
+		w.Header().Set("Content-Length", strconv.Itoa(len(text))) // or a long response would end with a write of its own
+		w.WriteHeader(status)
+		w.Write(text)
+		return
+	}
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
 	_ = e.Encode(body) // the client may have gone
 }
+
+// encodedResponse is a response whose JSON is written already.
+type encodedResponse []byte
 
 // createdResponse is a response with status 201.
 type createdResponse struct {

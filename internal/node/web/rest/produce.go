@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"strconv"
 	"time"
@@ -13,14 +14,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
-
-// produceResult is the result of producing one record.
-type produceResult struct {
-	Partition *int32  `json:"partition"`
-	Offset    *int64  `json:"offset"`
-	Code      *int    `json:"error_code"`
-	Error     *string `json:"error"`
-}
 
 // produce writes records to a topic, or to one partition of it. If some of them fail, the others are written all the same.
 func (c *apiRequest) produce() (any, error) {
@@ -52,7 +45,7 @@ func (c *apiRequest) produce() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	records, highest := make([]kgo.Record, len(req.Records)), all
+	records, highest, now := make([]kgo.Record, len(req.Records)), all, time.Now()
 	for i, r := range req.Records {
 		out := &records[i]
 		out.Topic, out.Partition = c.PathValue("topic"), all
@@ -72,6 +65,7 @@ func (c *apiRequest) produce() (any, error) {
 			}
 			highest = max(highest, out.Partition)
 		}
+		out.Timestamp = now
 		if r.timestamp != nil {
 			out.Timestamp = time.UnixMilli(*r.timestamp)
 		}
@@ -85,19 +79,41 @@ func (c *apiRequest) produce() (any, error) {
 		return nil, err
 	}
 	defer done()
-	results := produceAll(c.Context(), client, records)
-	if first := results[0]; first.Code != nil && (*first.Code == codeTopicNotFound || *first.Code == codeForbidden) {
-		return nil, errorf(*first.Code, "%s", *first.Error) // these errors apply to all records
+	failures := produceAll(c.Context(), client, records)
+	if first := failures[&records[0]]; first != nil && (first.Code == codeTopicNotFound || first.Code == codeForbidden) {
+		return nil, errorf(first.Code, "%s", first.Message) // these errors apply to all records
 	}
-	return struct {
-		KeySchema   *int            `json:"key_schema_id"`
-		ValueSchema *int            `json:"value_schema_id"`
-		Offsets     []produceResult `json:"offsets"`
-	}{keys.schemaID(), values.schemaID(), results}, nil
+	return encodeProduceResponse(keys.codec, values.codec, records, failures), nil
 }
 
-// produceAll returns the results in the order of the records.
-func produceAll(ctx context.Context, client *kgo.Client, records []kgo.Record) []produceResult {
+// encodeProduceResponse has a result for each record. By reflection, they would take half as long as to parse the request.
+func encodeProduceResponse(keys, values *serde.Codec, records []kgo.Record, failures map[*kgo.Record]*Error) encodedResponse {
+	appendID := func(b []byte, codec *serde.Codec) []byte {
+		if codec == nil {
+			return append(b, "null"...)
+		}
+		return strconv.AppendInt(b, int64(codec.ID), 10)
+	}
+	b := appendID(append(make([]byte, 0, 72*(1+len(records))), `{"key_schema_id":`...), keys)
+	b = appendID(append(b, `,"value_schema_id":`...), values)
+	before := `,"offsets":[{"partition":`
+	for i := range records {
+		b = append(b, before...)
+		before = `},{"partition":`
+		if e := failures[&records[i]]; e != nil {
+			b = strconv.AppendInt(append(b, `null,"offset":null,"error_code":`...), int64(e.Code), 10)
+			b, _ = jsontext.AppendQuote(append(b, `,"error":`...), e.Message) // it replaces bytes that are not UTF-8
+			continue
+		}
+		b = strconv.AppendInt(b, int64(records[i].Partition), 10)
+		b = strconv.AppendInt(append(b, `,"offset":`...), records[i].Offset, 10)
+		b = append(b, `,"error_code":null,"error":null`...)
+	}
+	return append(b, "}]}\n"...)
+}
+
+// produceAll returns the errors of the records that have failed. The others get their partitions and offsets.
+func produceAll(ctx context.Context, client *kgo.Client, records []kgo.Record) map[*kgo.Record]*Error {
 	pointers := make([]*kgo.Record, len(records))
 	for i := range records {
 		pointers[i] = &records[i]
@@ -109,14 +125,7 @@ func produceAll(ctx context.Context, client *kgo.Client, records []kgo.Record) [
 			failures[result.Record] = produceError(result.Err)
 		}
 	}
-	results := make([]produceResult, len(records))
-	for i, r := range pointers {
-		results[i] = produceResult{Partition: &r.Partition, Offset: &r.Offset}
-		if e := failures[r]; e != nil {
-			results[i] = produceResult{Code: &e.Code, Error: &e.Message}
-		}
-	}
-	return results
+	return failures
 }
 
 // produceError is clientError for a record that the Kafka client has failed.
@@ -185,13 +194,6 @@ func (p *keyOrValueConverter) toBytes(text json.RawMessage) ([]byte, error) {
 		return nil, errorf(codeUnprocessable, "%v", err)
 	}
 	return b, nil
-}
-
-func (p *keyOrValueConverter) schemaID() *int {
-	if p.codec == nil {
-		return nil
-	}
-	return &p.codec.ID
 }
 
 func parsePartition(text string) (int32, error) {
