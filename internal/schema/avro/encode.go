@@ -157,10 +157,11 @@ func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
 }
 
 func (e *encoder) record(n *node, v *document.Value, depth int) error {
-	isInOrder := func(i int) bool { return i < len(v.Keys) && i < len(n.fields) && v.Keys[i] == n.fields[i].name } // spares the searches
+	inOrder := 0 // so many keys are those of the first fields, which spares their searches
 	for i, key := range v.Keys {
 		e.steps += 1 + len(key)/32
-		if isInOrder(i) {
+		if i == inOrder && i < len(n.fields) && key == n.fields[i].name {
+			inOrder++
 			continue
 		}
 		if _, ok := n.byName[key]; !ok {
@@ -173,7 +174,7 @@ func (e *encoder) record(n *node, v *document.Value, depth int) error {
 		f := &n.fields[i]
 		e.steps += len(f.name) / 32
 		var given *document.Value
-		if isInOrder(i) {
+		if i < inOrder {
 			given = &v.Items[i]
 		} else {
 			given = v.Get(f.name)

@@ -54,8 +54,8 @@ func (v *Value) Integer() (_ int64, ok bool) {
 	if v.Kind != Number {
 		return 0, false
 	}
-	if n, err := strconv.ParseInt(v.Text, 10, 64); err == nil {
-		return n, true
+	if n, err := strconv.Atoi(v.Text); err == nil {
+		return int64(n), true
 	}
 	// The exact value of a long number, or of one with a large exponent, would take long to calculate.
 	const maxBytes, exponentBits = 100, 8

@@ -132,27 +132,33 @@ func (r *reader) countItems() (int, error) {
 	var stack [16]int
 	open, values := stack[:0], 1 // open has indexes into r.sizes
 	for text, i := r.text, 0; i < len(text); i++ {
-		c := text[i]
-		switch {
-		case c <= ' ':
+		switch text[i] {
+		default:
 			continue
-		case c == ']' || c == '}':
-			open = open[:len(open)-1]
-			continue
-		case len(open) > MaxDepth:
-			return 0, fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
-		case len(open) > 0 && (c == ',' || r.sizes[open[len(open)-1]] == 0):
-			r.sizes[open[len(open)-1]]++
-			values++
-			if r.budget == nil && values > MaxDataValues {
-				return 0, fmt.Errorf("more than %d values", MaxDataValues)
-			}
-		}
-		switch c {
 		case '"':
 			i = endOfString(text, i) - 1
+			continue
+		case ']', '}':
+			open = open[:len(open)-1]
+			continue
+		case ',':
+			r.sizes[open[len(open)-1]]++
 		case '[', '{':
 			open, r.sizes = append(open, len(r.sizes)), append(r.sizes, 0)
+			for text[i+1] <= ' ' {
+				i++
+			}
+			if text[i+1] == ']' || text[i+1] == '}' {
+				continue
+			}
+			if len(open) > MaxDepth {
+				return 0, fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
+			}
+			r.sizes[len(r.sizes)-1] = 1
+		}
+		values++
+		if r.budget == nil && values > MaxDataValues {
+			return 0, fmt.Errorf("more than %d values", MaxDataValues)
 		}
 	}
 	return values, r.spend(values * valueBytes)
@@ -220,11 +226,15 @@ func (r *reader) value(v *Value) error {
 
 // readString reads a JSON string. Invalid characters become U+FFFD.
 func (r *reader) readString() string {
-	start := r.pos
-	r.pos = endOfString(r.text, start)
-	if text := r.text[start+1 : r.pos-1]; strings.IndexByte(text, '\\') < 0 && (r.isUTF8 || utf8.ValidString(text)) {
+	start, end := r.pos, r.pos+1
+	for text := r.text; text[end] != '"' && text[end] != '\\'; {
+		end++
+	}
+	if text := r.text[start+1 : end]; r.text[end] == '"' && (r.isUTF8 || utf8.ValidString(text)) {
+		r.pos = end + 1
 		return text
 	}
+	r.pos = endOfString(r.text, start)
 	text, _ := jsontext.AppendUnquote(nil, r.text[start:r.pos]) // the only possible error is about invalid characters
 	return string(text)
 }
