@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -64,6 +65,9 @@ func TestFileWithABadLineWritesNothing(t *testing.T) {
 		"cr":           {"alice:1\rb\x8ar:\r", "-K : -Z", "CR alone"},
 		"cr-json":      {"{}\r{}", "--json", "CR alone"},
 		"cr-large":     {strings.Repeat("a\r", 1<<20), "", "CR alone"},
+		"small":        {"a\n" + strings.Repeat("x", 10_000), "", "line 2: it is too large"},
+		"small-header": {`{}` + "\n" + `{"headers":[{"key":"` + strings.Repeat("x", 10_000) + `"}]}`, "--json", "line 2: it is too large"},
+		"microseconds": {"{}\n{\"timestamp\":1767225600000000}", "--json", "line 2: its timestamp"},
 		"compacted":    {"a:1\n:2\n", "-K : -Z", "line 2: it has no key"},
 	} {
 		t.Run(topic, func(t *testing.T) {
@@ -72,12 +76,27 @@ func TestFileWithABadLineWritesNothing(t *testing.T) {
 			if topic == "compacted" {
 				policy = "compact"
 			}
-			o.run(0, "topic", "create", topic, "--replication-factor", "1", "-c", "cleanup.policy="+policy)
+			o.run(0, "topic", "create", topic, "--replication-factor", "1", "-c", "cleanup.policy="+policy, "-c", "max.message.bytes=10000")
 			o.expect(tt.want, o.run(1, append([]string{"produce", topic, "--file", writeTemporary(t, "lines", tt.file)}, strings.Fields(tt.flags)...)...))
 			if got := o.records(topic); got != "" {
 				t.Errorf("the topic has %.100q", got)
 			}
 		})
+	}
+}
+
+// The memory of acknowledged lines is used again while later ones wait, and the batches must fit the topic.
+func TestLongFileArrivesWholeInATopicWithASmallLimit(t *testing.T) {
+	t.Parallel()
+	o := withRegistry(t)
+	o.run(0, "topic", "create", "small", "--partitions", "1", "-c", "max.message.bytes=10000")
+	var lines strings.Builder
+	for n := range 60_000 {
+		fmt.Fprintln(&lines, n, strings.Repeat("x", n%20))
+	}
+	o.run(0, "produce", "small", "--file", writeTemporary(t, "lines", lines.String()))
+	if got := o.run(0, "consume", "small", "--from-beginning", "--exit", "--quiet"); got != lines.String() {
+		t.Errorf("the topic has other records: %d bytes of %d", len(got), lines.Len())
 	}
 }
 

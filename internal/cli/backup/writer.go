@@ -33,6 +33,7 @@ type writer struct {
 	topic      string
 	batchLimit int
 	timeout    time.Duration
+	promise    func(*kgo.Record, error) // onAcknowledged, which as an argument would be allocated for each record
 
 	bufferedBytes, bufferedRecords int
 	unacknowledged                 sync.WaitGroup
@@ -84,8 +85,10 @@ func newWriter(target *Cluster, topic string, batchLimit int32, codec kgo.Compre
 	if err != nil {
 		return nil, wrapError(err, "cannot write to %s", topic)
 	}
-	return &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: cmp.Or(target.WriteTimeout, flushTimeout),
-		responses: responses, contiguousEnd: map[int32]int64{}}, nil
+	w := &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: cmp.Or(target.WriteTimeout, flushTimeout),
+		responses: responses, contiguousEnd: map[int32]int64{}}
+	w.promise = w.onAcknowledged
+	return w, nil
 }
 
 // write buffers a record, and flushes if the buffer is full.
@@ -97,7 +100,7 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 	w.unacknowledged.Add(1)
 	// A record has no context of its own that could end before that of a later record.
 	w.client.Produce(context.Background(), &kgo.Record{Topic: w.topic, Partition: r.Partition, Key: r.Key,
-		Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.onAcknowledged)
+		Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.promise)
 	w.bufferedBytes += size
 	w.bufferedRecords++
 	// The first record goes alone. Until the library knows the topic, it holds records aside, and buffers them during the flush.

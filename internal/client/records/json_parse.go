@@ -8,12 +8,10 @@ import (
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -24,10 +22,7 @@ import (
 // change silently: a field that appears twice, and a text that is not UTF-8. Only keyJson and valueJson may have these, because they
 // show stored data as it is. One goroutine at a time may use a LineParser.
 type LineParser struct {
-	decoder jsontext.Decoder
-	input   bytes.Buffer
-	line    []byte
-	spare   []byte // its capacity is for the next texts with escapes
+	lineScanner
 
 	// The fields point to the variables below them.
 	lineFields, headerFields []lineField
@@ -35,12 +30,21 @@ type LineParser struct {
 	key, value               encodedBytes
 	headerKey, headerValue   encodedBytes
 	headers                  [][2]encodedBytes
+
+	lineMemory, headerMemory []fieldMemory // for each field
 }
 
 // lineField is a field of a JSON object, with a pointer to the variable that gets its value.
 type lineField struct {
 	name   string
 	target any
+}
+
+// fieldMemory spares an allocation for each field of each line.
+type fieldMemory struct {
+	text  string // the last one; most lines repeat it
+	small int32
+	large int64
 }
 
 // encodedBytes are the fields of a key or a value.
@@ -62,6 +66,7 @@ func NewLineParser() *LineParser {
 		{"partitionCount", &j.PartitionCount}, {"originalKeyChecksum", &j.OriginalKeyChecksum}, {"codec", &j.Codec}}
 	p.headerFields = []lineField{{"key", &p.headerKey.text}, {"keyEncoding", &p.headerKey.encoding}, {"keyChecksum", &p.headerKey.checksum},
 		{"value", &p.headerValue.text}, {"encoding", &p.headerValue.encoding}, {"checksum", &p.headerValue.checksum}}
+	p.lineMemory, p.headerMemory = make([]fieldMemory, len(p.lineFields)), make([]fieldMemory, len(p.headerFields))
 	return p
 }
 
@@ -69,12 +74,11 @@ func NewLineParser() *LineParser {
 // the other fields of the line, which are valid until the next call.
 func (p *LineParser) Parse(line []byte, r *kgo.Record) (*JSON, error) {
 	p.parsed, p.key, p.value, p.headers = JSON{}, encodedBytes{}, encodedBytes{}, p.headers[:0]
-	p.line, p.input = line, *bytes.NewBuffer(line)
-	p.decoder.Reset(&p.input, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	if err := p.readObject(p.lineFields); err != nil {
+	p.line, p.pos = line, 0
+	if err := p.readObject(p.lineFields, p.lineMemory); err != nil {
 		return nil, err
 	}
-	if len(bytes.TrimSpace(line[p.decoder.InputOffset():])) > 0 {
+	if len(bytes.TrimSpace(line[p.pos:])) > 0 {
 		return nil, errors.New("there is something after the JSON value")
 	}
 	j := &p.parsed
@@ -116,130 +120,115 @@ func (e encodedBytes) decode(what, removable string) (data []byte, err error) {
 	return data, err
 }
 
-func (p *LineParser) readObject(fields []lineField) error {
-	if token, err := p.decoder.ReadToken(); err != nil || token.Kind() != '{' {
+func (p *LineParser) readObject(fields []lineField, memory []fieldMemory) error {
+	if !p.accept('{') {
 		return errors.New("it is not a JSON object")
 	}
 	var seen uint64 // a bit for each field
-	for i := -1; p.decoder.PeekKind() != '}'; {
-		name, err := p.readValue()
+	for i := -1; !p.accept('}'); {
+		if seen != 0 && !p.accept(',') {
+			return p.unexpected("a comma")
+		}
+		if p.peek() != '"' {
+			return p.unexpected("a name")
+		}
+		name, err := p.readString()
 		if err != nil {
 			return err
 		}
 		if i = findField(fields, name, i+1); i < 0 {
-			return fmt.Errorf("it has the unknown field %.100s", name)
+			return fmt.Errorf("it has the unknown field %.100q", name)
 		}
 		if seen&(1<<i) != 0 {
 			return fmt.Errorf("it has the field %s twice", fields[i].name)
 		}
 		seen |= 1 << i
-		if err := p.readField(fields[i].target); err != nil {
+		if !p.accept(':') {
+			return p.unexpected("a colon")
+		}
+		if err := p.readField(fields[i].target, &memory[i]); err != nil {
 			return fmt.Errorf("%s: %w", fields[i].name, err)
 		}
 	}
-	_, err := p.decoder.ReadToken()
-	return err
+	return nil
 }
 
 // findField returns the index of a field, or -1. The fields of a line mostly have the order of the list, so the search begins at likely.
 // As in package json, the case of a name does not matter.
-func findField(fields []lineField, quoted []byte, likely int) int {
+func findField(fields []lineField, name []byte, likely int) int {
 	for i := likely; i < len(fields); i++ {
-		if fields[i].name == string(quoted[1:len(quoted)-1]) {
+		if fields[i].name == string(name) {
 			return i
 		}
 	}
-	name, _ := jsontext.AppendUnquote(make([]byte, 0, 32), quoted) // no field has a name that is not UTF-8
 	return slices.IndexFunc(fields, func(f lineField) bool { return len(f.name) == len(name) && strings.EqualFold(f.name, string(name)) })
 }
 
-// readValue returns the next JSON value as a part of the line.
-func (p *LineParser) readValue() ([]byte, error) {
-	value, err := p.decoder.ReadValue()
-	if err != nil {
-		if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-			err = syntax.Err
+func (p *LineParser) readField(target any, memory *fieldMemory) (err error) {
+	first := p.peek()
+	switch target := target.(type) {
+	case *[]byte:
+		if first == '"' {
+			*target, err = p.readString()
+			return err
 		}
-		if errors.Is(err, io.ErrUnexpectedEOF) {
-			return nil, errors.New("the line ends within its JSON object")
+	case *string:
+		if first == '"' {
+			text, err := p.readString()
+			if string(text) != memory.text {
+				memory.text = string(text)
+			}
+			*target = memory.text
+			return err
 		}
-		return nil, err
-	}
-	end := int(p.decoder.InputOffset())
-	return p.line[end-len(value) : end : end], nil
-}
-
-func (p *LineParser) readField(target any) error {
-	if _, isHeaders := target.(*[][2]encodedBytes); isHeaders && p.decoder.PeekKind() == '[' {
-		return p.readHeaders()
-	}
-	value, err := p.readValue()
-	if raw, isRaw := target.(*json.RawMessage); isRaw {
-		*raw = value
+	case *[][2]encodedBytes:
+		if p.accept('[') {
+			return p.readHeaders()
+		}
+	case *json.RawMessage:
+		*target, err = p.readValue()
 		return err
 	}
-	if err != nil || value[0] == 'n' {
+	value, err := p.readValue()
+	if err != nil || first == 'n' {
 		return err
 	}
 	switch target := target.(type) {
-	case *[]byte:
-		*target, err = p.unquote(value)
-	case *string:
-		value, err = p.unquote(value)
-		*target = string(value)
 	case **int32:
-		*target = new(int32)
-		err = parseInteger(value, *target)
+		*target = &memory.small
+		return parseInteger(value, *target)
 	case **int64:
-		*target = new(int64)
-		err = parseInteger(value, *target)
+		*target = &memory.large
+		return parseInteger(value, *target)
 	case *int32:
-		err = parseInteger(value, target)
+		return parseInteger(value, target)
 	case *int:
-		err = parseInteger(value, target)
+		return parseInteger(value, target)
 	case *uint8:
-		err = parseInteger(value, target)
-	default:
-		err = errors.New("it must be a list")
+		return parseInteger(value, target)
+	case *[][2]encodedBytes:
+		return errors.New("it must be a list")
 	}
-	return err
+	return errors.New("it must be a string")
 }
 
 func (p *LineParser) readHeaders() error {
-	_, err := p.decoder.ReadToken()
-	for err == nil && p.decoder.PeekKind() != ']' {
+	for !p.accept(']') {
+		if len(p.headers) > 0 && !p.accept(',') {
+			return p.unexpected("a comma")
+		}
 		p.headerKey, p.headerValue = encodedBytes{}, encodedBytes{}
-		err = p.readObject(p.headerFields)
+		if err := p.readObject(p.headerFields, p.headerMemory); err != nil {
+			return err
+		}
 		p.headers = append(p.headers, [2]encodedBytes{p.headerKey, p.headerValue})
 	}
-	if err == nil {
-		_, err = p.decoder.ReadToken()
-	}
-	return err
-}
-
-// unquote returns the content of a JSON string, which is never nil.
-func (p *LineParser) unquote(value []byte) ([]byte, error) {
-	if value[0] != '"' {
-		return nil, errors.New("it must be a string")
-	}
-	if text := value[1 : len(value)-1 : len(value)-1]; bytes.IndexByte(text, '\\') < 0 && utf8.Valid(text) {
-		return text, nil
-	}
-	if cap(p.spare) < len(value) {
-		p.spare = make([]byte, 0, max(len(value), 32<<10))
-	}
-	text, err := jsontext.AppendUnquote(p.spare, value)
-	if err != nil {
-		return nil, errors.New("it is not UTF-8; other bytes need the encoding base64")
-	}
-	p.spare = text[len(text):]
-	return slices.Clip(text), nil
+	return nil
 }
 
 func parseInteger[T int | int32 | int64 | uint8](value []byte, target *T) error {
-	n, err := strconv.ParseInt(string(value), 10, 64)
-	ok := err == nil
+	small, err := strconv.Atoi(string(value))
+	n, ok := int64(small), err == nil
 	if !ok && jsontext.Value(value).Kind() == '0' {
 		n, ok = (&document.Value{Kind: document.Number, Text: string(value)}).Integer()
 	}

@@ -7,15 +7,31 @@ import (
 	"io"
 	"iter"
 	"runtime"
+	"sync"
 )
 
-// Lines are consecutive lines of a stream. Nothing overwrites their bytes, so records may point into them.
+// Lines are consecutive lines of a stream. Nothing overwrites their bytes before Release, so records may point into them.
 type Lines struct {
 	Count int
 
 	first int // the number of the first line, from 1
 	text  []byte
 	end   byte
+}
+
+// Size returns the number of bytes.
+func (l Lines) Size() int { return len(l.text) }
+
+// buffers has the memory of released Lines. New memory costs more than to read it: it is cleared, faulted in and collected.
+var buffers = sync.Pool{New: func() any { return new([linesBytes]byte) }}
+
+func newBuffer() []byte { return buffers.Get().(*[linesBytes]byte)[:0] }
+
+// Release lets later lines overwrite these. It may be called once, and need not be.
+func (l Lines) Release() {
+	if cap(l.text) == linesBytes {
+		buffers.Put((*[linesBytes]byte)(l.text[:linesBytes]))
+	}
 }
 
 // All yields each line with its number. A line includes its end, which only the last line of a stream can lack.
@@ -52,8 +68,8 @@ type LongLineError struct {
 func (e *LongLineError) Error() string { return fmt.Sprintf("it has more than %d bytes", e.MaxBytes) }
 
 const (
-	linesBytes    = 128 << 10 // the usual size of one Lines
-	maxConverters = 4         // more would only wait for the one goroutine that uses their results
+	linesBytes    = 64 << 10 // the usual size of one Lines
+	maxConverters = 4        // more would only wait for the one goroutine that uses their results
 	// readAheadBytes is the size of a Lines behind which nothing is read until it is used. Otherwise several huge lines would be in memory.
 	readAheadBytes = 8 << 20
 	// ballastBytes is memory that is never used. Without it, the heap is so small that the garbage collector runs after every few Lines.
@@ -133,13 +149,13 @@ func receive[T any](ctx context.Context, from <-chan T) (value T, ok bool) {
 
 // split passes on the whole lines of each read. After a failed read, the last line may be incomplete, and is dropped.
 func (f LineFormat) split(in io.Reader, each func(Lines) error) error {
-	var buffer []byte // begins with the part of a line that has arrived
+	buffer := newBuffer() // begins with the part of a line that has arrived
 	for next := 1; ; {
 		if len(buffer) > DefaultBatchBytes && len(buffer) > f.MaxBytes() {
 			return &LongLineError{Line: next, MaxBytes: f.MaxBytes(), Head: buffer}
 		}
 		if cap(buffer)-len(buffer) < linesBytes/16 {
-			buffer = append(make([]byte, 0, max(linesBytes, 2*len(buffer))), buffer...)
+			buffer = append(make([]byte, 0, 2*cap(buffer)), buffer...)
 		}
 		before := len(buffer)
 		n, err := in.Read(buffer[before:min(cap(buffer), before+linesBytes)])
@@ -153,11 +169,19 @@ func (f LineFormat) split(in io.Reader, each func(Lines) error) error {
 			lines.Count++
 		}
 		if lines.Count > 0 {
+			// A pipe may bring one line at a time. It is copied, or each record that waits for a broker would hold a whole buffer.
+			rest := buffer[len(lines.text):]
+			if len(lines.text) < linesBytes/4 {
+				lines.text = bytes.Clone(lines.text)
+				buffer = append(buffer[:0], rest...)
+			} else {
+				buffer = append(newBuffer(), rest...)
+			}
 			if err := each(lines); err != nil {
 				return err
 			}
 		}
-		next, buffer = next+lines.Count, buffer[len(lines.text):]
+		next += lines.Count
 		if err == io.EOF {
 			return nil
 		} else if err != nil {

@@ -19,6 +19,7 @@ func numberLines(t *testing.T, in io.Reader) (string, error) {
 		for n, line := range lines.All() {
 			text = fmt.Appendf(text, "%d %s", n, line)
 		}
+		lines.Release()
 		return text
 	}
 	format := LineFormat{End: '\n', MaxBytes: func() int { return 2 << 20 }}
@@ -58,7 +59,7 @@ func TestParserKnowsEachFieldOfALine(t *testing.T) {
 	p := NewLineParser()
 	for kind, fields := range map[reflect.Type][]lineField{reflect.TypeFor[JSON](): p.lineFields, reflect.TypeFor[HeaderJSON](): p.headerFields} {
 		for _, f := range reflect.VisibleFields(kind) {
-			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); findField(fields, []byte(`"`+name+`"`), 0) < 0 {
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); findField(fields, []byte(name), 0) < 0 {
 				t.Errorf("%s is unknown", name)
 			}
 		}

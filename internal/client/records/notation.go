@@ -15,9 +15,14 @@ import (
 
 // IsText reports whether data is UTF-8 without a byte below the space, except for tabs and line ends.
 func IsText(data []byte) bool {
-	for _, c := range data {
-		if c < ' ' && c != '\n' && c != '\r' && c != '\t' {
-			return false
+	for pos := 0; pos < len(data); pos += 8 {
+		if word := wordAt(data, pos); (word-' '*lowBits)&^word&highBits == 0 { // no control character; see plainBytes
+			continue
+		}
+		for _, c := range data[pos:min(pos+8, len(data))] {
+			if c < ' ' && c != '\n' && c != '\r' && c != '\t' {
+				return false
+			}
 		}
 	}
 	return utf8.Valid(data)

@@ -22,3 +22,13 @@ func BatchBytes(r *kgo.Record) int {
 	}
 	return size
 }
+
+// LeastBatchBytes is like [BatchBytes], but a lower bound.
+func LeastBatchBytes(r *kgo.Record) int {
+	const overhead = 68
+	size := overhead + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value) + 2
+	}
+	return size
+}

@@ -39,7 +39,7 @@ var ErrForeignLetter = errors.New("the record is a dead letter")
 // originOf returns the place at which a record of the topic in has failed. A record that is written to the topic that it was
 // read from is not replayed, so it does not count as a dead letter.
 func (t *Target) originOf(r *kgo.Record, in string) (origin Source, isDeadLetter bool) {
-	if in == t.Topic {
+	if in == t.Topic || len(r.Headers) == 0 {
 		return Source{}, false
 	}
 	return Origin(r, in, append([]string{t.Topic}, t.Origins...)...)
@@ -134,6 +134,9 @@ func lastOriginPrefix(r *kgo.Record) string {
 // names each of them. Among those, the last place in a preferred topic counts, or else the last of all.
 func Origin(r *kgo.Record, in string, preferred ...string) (origin Source, ok bool) {
 	last := lastOriginPrefix(r)
+	if last == "" {
+		return Source{}, false
+	}
 	for _, prefix := range originPrefixes {
 		if prefix != last && !(isOfSpring(prefix) && isOfSpring(last)) {
 			continue

@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -33,31 +35,50 @@ type inputLine struct {
 	err    error // why the line has no record
 }
 
+// chunk is consecutive lines of the input. Its memory is used again when none of its records is needed any more.
+type chunk struct {
+	text     records.Lines
+	lines    []inputLine                // zero behind its length
+	promises []func(*kgo.Record, error) // for each index of lines; see [sender.promiseOf]
+	users    atomic.Int32               // forEachChunk, and each line that is neither acknowledged nor left out
+	pool     *sync.Pool
+}
+
+// release ends one use. A record that has failed never calls it, because the client may still be writing that record.
+func (c *chunk) release() {
+	if c.users.Add(-1) == 0 {
+		c.text.Release()
+		clear(c.lines)
+		c.text, c.lines = records.Lines{}, c.lines[:0]
+		c.pool.Put(c)
+	}
+}
+
 // lineConverter turns lines into records, in one goroutine.
 type lineConverter struct {
 	o       *ProduceOptions
 	encoder Encoder // nil if no line can need a schema
 	parser  *records.LineParser
 	empty   records.JSON
-	spent   chan []inputLine // slices that may be used again
+	chunks  *sync.Pool
 }
 
-func (c *lineConverter) convertAll(lines records.Lines) (all []inputLine) {
-	select {
-	case all = <-c.spent:
-	default:
+func (c *lineConverter) convertAll(lines records.Lines) *chunk {
+	all, _ := c.chunks.Get().(*chunk)
+	if all == nil || cap(all.lines) < lines.Count {
+		all = &chunk{lines: make([]inputLine, 0, lines.Count+lines.Count/8), pool: c.chunks}
 	}
-	if cap(all) < lines.Count {
-		all = make([]inputLine, 0, lines.Count+lines.Count/16)
-	}
-	all = all[:0]
+	all.text = lines
+	all.users.Store(1)
 	for number, text := range lines.All() {
-		all = append(all, inputLine{number: number, from: replay.Source{Partition: replay.AnyPartition}})
-		line := &all[len(all)-1]
+		count := len(all.lines)
+		all.lines = all.lines[:count+1]
+		line := &all.lines[count]
+		line.number, line.from.Partition = number, replay.AnyPartition
 		line.err = c.convert(line, text)
 		// Editors leave blank lines. Without a key separator or a schema they are records, because a value may be empty.
 		if line.err != nil && c.o.readsText() && len(bytes.TrimSpace(text)) == 0 {
-			all = all[:len(all)-1]
+			*line, all.lines = inputLine{}, all.lines[:count]
 		}
 	}
 	return all
@@ -188,25 +209,23 @@ func (o *ProduceOptions) newInput(in io.Reader) input {
 	}}
 }
 
-// forEachLine converts the lines of a stream, and passes them to use, several at a time. Unless it keepsRecords, their memory is reused.
-func (p *placer) forEachLine(ctx context.Context, in io.Reader, keepsRecords bool, use func([]inputLine) error) error {
+// forEachChunk converts the lines of a stream, and passes them to use, several at a time.
+func (p *placer) forEachChunk(ctx context.Context, in io.Reader, use func(*chunk) error) error {
 	if p.o.readsText() {
 		in = textfile.NewReader(in)
 	}
-	spent := make(chan []inputLine, 16)
-	newConverter := func() func(records.Lines) []inputLine {
-		c := &lineConverter{o: p.o, parser: records.NewLineParser(), spent: spent}
+	newConverter := func() func(records.Lines) *chunk {
+		c := &lineConverter{o: p.o, parser: records.NewLineParser(), chunks: &p.chunks}
 		if p.o.NewEncoder != nil {
 			c.encoder = p.o.NewEncoder()
 		}
 		return c.convertAll
 	}
 	var useErr error
-	err := records.ConvertLines(ctx, in, records.LineFormat{End: p.o.lineEnd(), MaxBytes: p.maxLineBytes}, newConverter, func(lines []inputLine) error {
-		useErr = use(lines)
-		if !keepsRecords && len(spent) < cap(spent) {
-			spent <- lines
-		}
+	err := records.ConvertLines(ctx, in, records.LineFormat{End: p.o.lineEnd(), MaxBytes: p.maxLineBytes}, newConverter, func(c *chunk) error {
+		defer c.release()
+		p.noteInput(c.text.Size())
+		useErr = use(c)
 		return useErr
 	})
 	if long, ok := errors.AsType[*records.LongLineError](err); ok {

@@ -23,8 +23,6 @@ import (
 
 // outcome collects what has become of the lines of one run of produce.
 type outcome struct {
-	sent, lastSent int // a count and a line; only the goroutine that sends the records uses them
-
 	mu       sync.Mutex
 	written  int
 	rejected int
@@ -35,6 +33,9 @@ type outcome struct {
 	failed    []int // the lines that have failed in that partition, in order
 
 	rejections map[int32]kmsg.ProduceResponseTopicPartition // the first final one of each partition
+
+	// A count and a line. Only the goroutine that sends the records uses them. Next to mu, they would share its cache line.
+	sent, lastSent int
 }
 
 func (o *outcome) count() int {

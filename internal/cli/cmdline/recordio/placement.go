@@ -8,6 +8,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -26,20 +27,25 @@ type placer struct {
 	o      *ProduceOptions
 	client *kgo.Client
 
-	target    replay.Target                // its PartitionCount is 0 until the first record needs it
-	counts    map[string]int32             // of other topics
-	settings  map[string]map[string]string // by topic; see settingsOf
-	retention func() time.Duration
+	target   replay.Target                // its PartitionCount is 0 until the first record needs it
+	counts   map[string]int32             // of other topics
+	settings map[string]map[string]string // by topic; see settingsOf
 
-	maxRecordBytes func() int // any goroutine may call it
+	limits               func() topicLimits // any goroutine may call it
+	batchBytes           *atomic.Int32      // the client's limit; see noteInput
+	inputBytes           int
+	earliestMs, latestMs int64 // of the timestamps that checkLimits has accepted
+
+	chunks sync.Pool
 
 	warnedOfTombstone, warnedOfAge, warnedOfAttempts bool
 }
 
-func newPlacer(e *session.Env, o *ProduceOptions, client *kgo.Client) *placer {
+func newPlacer(e *session.Env, o *ProduceOptions, client *kgo.Client, batchBytes *atomic.Int32) *placer {
 	p := &placer{e: e, o: o, client: client, counts: map[string]int32{}, settings: map[string]map[string]string{}}
 	p.target = replay.Target{Topic: o.Topic, Choice: o.Choice, Default: o.Partitioner, Origins: o.Origins, CountOf: p.countOf}
-	p.retention, p.maxRecordBytes = sync.OnceValue(p.readRetention), sync.OnceValue(p.readMaxRecordBytes)
+	p.limits = sync.OnceValue(p.readLimits)
+	p.batchBytes, p.earliestMs = batchBytes, math.MaxInt64
 	return p
 }
 
@@ -72,9 +78,6 @@ func (p *placer) place(r *kgo.Record, from replay.Source) (err error) {
 		p.warnedOfTombstone = true
 		fmt.Fprintln(p.e.Stderr, "barnabas: warning: a tombstone deletes its key only in its own partition, which was chosen as Java's client does. "+
 			"If librdkafka has written the key, add --partitioner consistent_random.")
-	}
-	if r.Timestamp.UnixMilli() >= 0 && !p.warnedOfAge {
-		p.warnOfAge(r.Timestamp)
 	}
 	return nil
 }
@@ -131,18 +134,17 @@ func (p *placer) readSettings(topic string) (map[string]string, error) {
 }
 
 func (p *placer) warnOfAge(timestamp time.Time) {
-	if age := time.Since(timestamp); age > time.Second && age > p.retention() {
+	if age := time.Since(timestamp); age > time.Second && age > p.limits().retention {
 		p.warnedOfAge = true
 		fmt.Fprintf(p.e.Stderr, "barnabas: warning: the timestamp %s is older than the retention of %s, so such records may be deleted at once. "+
 			"--timestamp now gives them the current time.\n", timestamp.UTC().Format(time.RFC3339), p.o.Topic)
 	}
 }
 
-// readRetention returns the age at which the topic deletes records by their own timestamps. If the user may not read its
+// retentionOf returns the age at which a topic deletes records by their own timestamps. If the user may not read its
 // settings, that is Kafka's default.
-func (p *placer) readRetention() time.Duration {
+func retentionOf(settings map[string]string) time.Duration {
 	const defaultRetention, never = 7 * 24 * time.Hour, time.Duration(math.MaxInt64)
-	settings, _ := p.settingsOf(p.o.Topic)
 	if len(settings) == 0 {
 		return defaultRetention
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -97,7 +98,7 @@ func (o *ProduceOptions) ClientOptions(timeout time.Duration) ([]kgo.Opt, error)
 func (o *ProduceOptions) hasTimestamps() bool { return o.JSON || o.TimestampMs >= 0 }
 
 // Produce reads records from the reader, produces them, and returns how many were acknowledged. If the reader is a regular file, or the
-// lines are arguments, nothing is written unless all lines can be used.
+// lines are arguments, nothing is written unless all lines can be used. acknowledged must not keep its record.
 func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*kgo.Record)) (int, error) {
 	opts, err := o.ClientOptions(e.Timeout)
 	if err != nil {
@@ -112,9 +113,10 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 	if o.ParseLine == nil {
 		opts = append(opts, kgo.RecordPartitioner(partitioner{byKey: o.Partitioner}))
 	}
-	batching := opts
-	if o.ParseLine == nil { // Kafka's tools have buffer.memory
-		batching = append(slices.Clone(opts), kgo.MaxBufferedBytes(maxBufferedBytes))
+	batching, batchBytes := opts, new(atomic.Int32)
+	batchBytes.Store(records.DefaultBatchBytes)
+	if o.ParseLine == nil { // Kafka's tools have buffer.memory and batch.size
+		batching = append(slices.Clone(opts), kgo.MaxBufferedBytes(maxBufferedBytes), kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes.Load() }))
 	}
 	cl, err := e.Connect(batching...)
 	if err != nil {
@@ -131,7 +133,7 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 	// A failure ends only the input. A record that is canceled in flight could be written without an acknowledgement.
 	ctx, stop := context.WithCancel(delivering)
 	defer stop()
-	places := newPlacer(e, &o, cl)
+	places := newPlacer(e, &o, cl, batchBytes)
 	wasMissing := o.ReportsCreation && places.isMissing()
 	defer e.EndProgress()
 	s := &sender{places: places, single: &single, result: result, delivering: delivering, stop: stop, acknowledged: acknowledged}
@@ -172,11 +174,11 @@ func (s *sender) sendInput(ctx context.Context, in input) (err error) {
 		total = fmt.Sprint(" of ", count)
 	}
 	if err == nil {
-		err = s.places.forEachLine(ctx, lines, true, func(lines []inputLine) error {
-			if len(lines) > 1 || total != "" { // a user who types the lines must not be interrupted
+		err = s.places.forEachChunk(ctx, lines, func(c *chunk) error {
+			if len(c.lines) > 1 || total != "" { // a user who types the lines must not be interrupted
 				s.places.e.ShowProgress("wrote %d%s records", s.result.count(), total)
 			}
-			return s.send(ctx, lines)
+			return s.send(ctx, c)
 		})
 	}
 	if in.again == nil && ctx.Err() != nil && errors.Is(err, context.Canceled) {
@@ -185,12 +187,15 @@ func (s *sender) sendInput(ctx context.Context, in input) (err error) {
 	return err
 }
 
-func (s *sender) send(ctx context.Context, lines []inputLine) error {
-	o, recordContext := s.places.o, s.recordContext()
+func (s *sender) send(ctx context.Context, c *chunk) error {
+	o, lines, recordContext := s.places.o, c.lines, s.recordContext()
+	batchBytes, now := cmp.Or(o.BatchBytes, int(s.places.batchBytes.Load())), time.Now()
+	c.users.Add(int32(len(lines)))
 	for i := 0; i < len(lines) && ctx.Err() == nil; i++ {
 		r, n := &lines[i].record, lines[i].number
 		if err := s.places.accept(&lines[i]); errors.Is(err, errAborted) {
 			s.aborted++
+			c.release()
 			continue
 		} else if err != nil {
 			return err
@@ -201,15 +206,32 @@ func (s *sender) send(ctx context.Context, lines []inputLine) error {
 			}
 		}
 		s.result.sent, s.result.lastSent = s.result.sent+1, n
-		promise := func(r *kgo.Record, err error) { s.finish(n, r, err) }
-		if o.Sync || records.BatchBytes(r) > cmp.Or(o.BatchBytes, records.DefaultBatchBytes) {
+		promise := s.promiseOf(c, i)
+		if o.Sync || records.BatchBytes(r) > batchBytes {
 			promise(r, s.single.produce(ctx, r))
-			recordContext = s.recordContext()
+			recordContext, now = s.recordContext(), time.Now()
 			continue
+		}
+		if r.Timestamp.IsZero() && o.ParseLine == nil { // the client would read the clock for each record
+			r.Timestamp = now
 		}
 		s.single.batching.Produce(recordContext, r, promise)
 	}
 	return ctx.Err()
+}
+
+// promiseOf returns the callback for a line of a chunk. The chunk keeps it for the later lines at that index.
+func (s *sender) promiseOf(c *chunk, index int) func(*kgo.Record, error) {
+	for i := len(c.promises); i <= index; i++ {
+		line := &c.lines[i]
+		c.promises = append(c.promises, func(r *kgo.Record, err error) {
+			s.finish(line.number, r, err)
+			if err == nil {
+				c.release()
+			}
+		})
+	}
+	return c.promises[index]
 }
 
 // recordContext returns the context for the next records. Those with timestamps of their own get their time limit from it; see
