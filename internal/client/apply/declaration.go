@@ -273,4 +273,6 @@ type Schema struct {
 	Suspended *Level
 
 	isRepeated bool // an earlier version of the files is the same
+	// isNew says that the registry lacks the schema, and that the files have no earlier version of the subject. So a registration makes it the latest.
+	isNew bool
 }

@@ -32,7 +32,7 @@ func (s *Schema) register(ctx context.Context, registry *sr.Client, asLatest boo
 		}
 	}
 	_, err := ops.RegisterSchema(ctx, registry, s.Subject, s.Schema)
-	if err == nil && asLatest {
+	if err == nil && asLatest && !s.isNew {
 		err = ops.MakeLatestSchema(ctx, registry, s.Subject, s.Schema)
 	}
 	err = registryError(s.At, "cannot register the schema in subject "+s.Subject, err)
@@ -91,7 +91,10 @@ func (c *Cluster) readDeclaredSchemas(ctx context.Context, d *Declaration, s *St
 	err = inParallel(ctx, lookups, func(ctx context.Context, l *schemaLookup) error {
 		return c.lookUp(ctx, l, last[l.declared.Subject] == l.declared)
 	})
+	hasEarlier := map[string]bool{}
 	for _, l := range lookups {
+		l.declared.isNew = !l.isRegistered && !hasEarlier[l.declared.Subject]
+		hasEarlier[l.declared.Subject] = true
 		s.Registered[l.declared], s.Superseded[l.declared] = l.isRegistered, l.isSuperseded
 	}
 	return err
