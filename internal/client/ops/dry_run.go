@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
@@ -18,9 +20,18 @@ type DryRun struct {
 	Incomplete []int32 // the brokers that had no room for some denials
 }
 
-// ReadDryRun merges the reports of all brokers. It fails if one does not report, or is not in a dry run.
+// ReadDryRun merges the reports of the live brokers. It fails if a broker is down, does not report, or is not in a dry run.
 func ReadDryRun(ctx context.Context, client Client, brokers []int32) (*DryRun, error) {
+	known, err := listKnownBrokers(ctx, client)
+	if err != nil {
+		return nil, err
+	}
 	reports, unreported := CollectReports(ctx, client, brokers, adminapi.DryRunDenials.All, adminapi.None{})
+	for id := range known {
+		if !slices.Contains(brokers, id) { // its clients may lack ACLs that no other broker has seen
+			unreported[id] = ErrBrokerDown
+		}
+	}
 	if err := unreported.Err(); err != nil {
 		return nil, err
 	}
@@ -50,4 +61,28 @@ func ReadDryRun(ctx context.Context, client Client, brokers []int32) (*DryRun, e
 		run.Denials = append(run.Denials, byKey[key])
 	}
 	return run, nil
+}
+
+// listKnownBrokers returns the ids of all brokers, also of those that are down. On ZooKeeper, only the lists of replicas name these.
+func listKnownBrokers(ctx context.Context, client Client) (map[int32]bool, error) {
+	cluster, err := DescribeCluster(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	m, err := request(ctx, client, kmsg.NewPtrMetadataRequest())
+	if err != nil {
+		return nil, wrapError(err, "cannot list topics")
+	}
+	known := map[int32]bool{}
+	for _, b := range cluster.Brokers {
+		known[b.NodeID] = true
+	}
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			for _, id := range p.Replicas {
+				known[id] = true
+			}
+		}
+	}
+	return known, nil
 }
