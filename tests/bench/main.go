@@ -9,6 +9,7 @@
 //	go run ./tests/bench -only idle,produce-16k some scenarios
 //	go run ./tests/bench -durability -rounds 5 -measure 2s   all on their defaults, so only Barnabas and the floor sync
 //	go run ./tests/bench -applications          real clients with the loads of applications, on one broker and on three
+//	go run ./tests/bench -audit                 a search of the audit log beside grep with jq, and what the log costs applications
 //	go run ./tests/bench -busy                  a light application beside busy work, on a broker with one core
 //	go run ./tests/bench -mirror                a mirror beside MirrorMaker 2
 //	go run ./tests/bench -link -other v1.2.3 -brokers barnabas,barnabas-other   mirrors of two revisions over long links
@@ -69,6 +70,7 @@ type options struct {
 	distance, scale       bool
 	gray, grayInside      bool
 	busy, durability      bool
+	audit                 bool
 	busyClient            string
 	nodes                 int
 	profiles              string
@@ -100,6 +102,7 @@ func parseFlags() (options, error) {
 		"for one broker, -applications, -busy, -distance and -zones: start and warm up Apache Kafka once for all rounds")
 	flag.BoolVar(&o.applications, "applications", false, "measure the loads of applications, and the crash of a node")
 	flag.BoolVar(&o.durability, "durability", false, "measure what the syncs of the default cost, beside the floor and the disk alone")
+	flag.BoolVar(&o.audit, "audit", false, "measure the audit log: the scenario search, and its cost for orders, orders-share, wide, bulk and unbatched")
 	flag.BoolVar(&o.busy, "busy", false, "measure a light application beside busy work, on a broker with one core; needs two cores, taskset and chrt")
 	flag.StringVar(&o.busyClient, "busy-client", "", "for -busy itself: run the clients that this JSON describes")
 	flag.BoolVar(&o.mirror, "mirror", false, "measure a mirror, beside MirrorMaker 2 with a target of Apache Kafka")
@@ -111,7 +114,7 @@ func parseFlags() (options, error) {
 	flag.BoolVar(&o.grayInside, "gray-inside", false, "for -gray itself: measure one scenario in the namespaces of this process")
 	flag.BoolVar(&o.scale, "scale", false, "measure the CPU time of -nodes brokers: idle, for the creation of -partitions, and idle with them")
 	flag.IntVar(&o.nodes, "nodes", 40, "with -scale: how many brokers; three of them are controllers too")
-	flag.StringVar(&o.profiles, "profiles", "", "a folder for CPU profiles: of each load of -durability, or of two nodes in each phase of -scale")
+	flag.StringVar(&o.profiles, "profiles", "", "a folder for CPU profiles: of each load of -durability or -audit, or of two nodes in each phase of -scale")
 	flag.BoolVar(&o.pageRows, "page-rows", false, "measure the scenarios of "+performancePage+" on -brokers, each in every round, and write no page")
 	flag.BoolVar(&o.tiering, "tiering", false, "measure tiered storage with -fill GB in a directory; the broker barnabas-s3 uses SeaweedFS over HTTPS")
 	flag.Float64Var(&o.fillS3, "fill-s3", 0, "with -tiering: the most GB for barnabas-s3; 0 is -fill")
@@ -152,8 +155,8 @@ func parseFlags() (options, error) {
 	if o.scale && (o.nodes <= clusterSize || o.partitions < 1) {
 		return o, fmt.Errorf("-scale needs more than %d -nodes, and -partitions", clusterSize)
 	}
-	if o.profiles != "" && !o.scale && !o.durability {
-		return o, errors.New("-profiles needs -scale or -durability")
+	if o.profiles != "" && !o.scale && !o.durability && !o.audit {
+		return o, errors.New("-profiles needs -scale, -durability or -audit")
 	}
 	if o.syncDelay != 0 && (o.syncDelay < 0 || !(o.applications || o.durability || o.cluster || o.distance)) {
 		return o, errors.New("-sync-delay needs a positive time, and -applications, -durability, -cluster or -distance")
@@ -168,7 +171,8 @@ func parseFlags() (options, error) {
 func (o options) withRowsOfPage() (options, error) {
 	var err error
 	flag.Visit(func(f *flag.Flag) {
-		otherModes := []string{"applications", "durability", "busy", "mirror", "link", "cluster", "tiering", "image", "distance", "scale", "gray", "zones"}
+		otherModes := []string{"applications", "durability", "busy", "mirror", "link", "cluster", "tiering", "image", "distance", "scale", "gray",
+			"zones", "audit"}
 		isOtherMode := slices.Contains(otherModes, f.Name)
 		if o.publish != "" && (isOtherMode || slices.Contains([]string{"brokers", "only", "page-rows"}, f.Name)) {
 			err = fmt.Errorf("-publish chooses what is measured and cannot be used with -%s", f.Name)
@@ -336,6 +340,8 @@ func runModes(cache *peers.Cache, o options, t *table) {
 		runDistances(cache, o, t)
 	}
 	switch {
+	case o.audit:
+		runAudit(cache, o, t)
 	case o.tiering:
 		runTiering(cache, o, t)
 	case o.mirror:
