@@ -3,6 +3,7 @@
 package docs_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -46,7 +47,8 @@ func TestSecurityRunbooksUnderApplications(t *testing.T) {
 		t.Fatal(err)
 	}
 	strict := insert(t, parse(t, "security.md", "strict"),
-		walk.Before("mv cluster", "step ordinary\nroll <<< num.partitions=1\nstep strict\n"),
+		// The runbook has three rolling restarts. The longest pause of only one would usually be shorter by chance.
+		walk.Before("mv cluster", "step ordinary\n"+strings.Repeat("roll <<< num.partitions=1\n", 3)+"step strict\n"),
 		walk.Before("barnabas acl suggest", "restart_applications strict\n"))
 	// runOnMachines would follow the steps that this plan prints.
 	strict.Script = strings.Replace(strict.Script, "barnabas cluster plan", "barnabas cluster 'plan'", 1)
@@ -95,8 +97,24 @@ func prepareApplications(t *testing.T) string {
 	return results
 }
 
-// checkPauses compares the longest time that a record has needed for all applications, in each runbook and in an ordinary rolling
-// restart. The restarts of the applications themselves are not measured.
+// clientStages are the parts of a record's way. The applications print a line "EVENT RECORD TIME" at the end of each part, and a record
+// is the time at which it was produced.
+var clientStages = []struct{ client, from, to string }{
+	{"librdkafka's producer", "produced", "sent"},
+	{"Kafka Streams", "sent", "streamed"},
+	{"Streams' commit and Java's consumer", "streamed", "polled"},
+	{"Java's producer", "polled", "billed"},
+	{"Connect's sink", "billed", "archived"},
+	{"Connect's source and librdkafka's consumer", "archived", "got"},
+	{"all together", "produced", "got"},
+}
+
+// pauseNoise is how much the longest pauses of two equal rolling restarts can differ. A member of a group notices a new coordinator or a
+// rebalance at its next heartbeat. It is chance whether that is due at once, or after the whole default of heartbeat.interval.ms.
+const pauseNoise = 3 * time.Second
+
+// checkPauses checks that no client pauses longer in a runbook than in ordinary rolling restarts, apart from pauseNoise. The pause of a
+// client is the longest time that it has needed for a record. The restarts of the applications themselves are not measured.
 func checkPauses(t *testing.T, results string) {
 	read := func(name string) []string {
 		text, err := os.ReadFile(filepath.Join(results, name))
@@ -114,24 +132,37 @@ func checkPauses(t *testing.T, results string) {
 		}
 		return name
 	}
-	longest, arrived := map[string]time.Duration{}, map[int64]bool{}
+	events := map[int64]map[string]int64{} // by record, the first time of each event
 	for _, line := range append(read("java"), read("shop")...) {
 		if strings.HasPrefix(line, "FAILED") {
 			t.Error(line)
 		}
-		var sent, got int64
-		if _, err := fmt.Sscanf(line, "got %d %d", &sent, &got); err == nil && !arrived[sent] && stepAt(sent) == stepAt(got) {
-			longest[stepAt(sent)] = max(longest[stepAt(sent)], time.Duration(got-sent)*time.Millisecond)
+		var event string
+		var record, at int64
+		if _, err := fmt.Sscanf(line, "%s %d %d", &event, &record, &at); err != nil {
+			continue
 		}
-		arrived[sent] = true
+		if events[record] == nil {
+			events[record] = map[string]int64{"produced": record}
+		}
+		events[record][event] = cmp.Or(events[record][event], at)
 	}
-	t.Logf("%d records; the longest times: %v", len(arrived), longest)
-	// The longest of nine restarts is usually above the longest of three. A client that loses its session or waits for a
-	// timeout needs 30 s or more.
-	limit := longest["ordinary"] + max(longest["ordinary"], 10*time.Second)
-	for _, name := range []string{"ordinary", "strict", "stolen", "authority"} {
-		if longest[name] == 0 || longest[name] > limit {
-			t.Errorf("%s: a record has needed %v, and %v in an ordinary rolling restart", name, longest[name], longest["ordinary"])
+	t.Logf("the longest pauses, of %d records:", len(events))
+	t.Logf("%-44s %9s %9s %9s %9s", "client", "ordinary", "strict", "stolen", "authority")
+	for _, stage := range clientStages {
+		longest := map[string]time.Duration{} // by step
+		for record, times := range events {
+			if step := stepAt(record); times[stage.from] > 0 && times[stage.to] > 0 && step == stepAt(times["got"]) {
+				longest[step] = max(longest[step], time.Duration(times[stage.to]-times[stage.from])*time.Millisecond)
+			}
+		}
+		t.Logf("%-44s %9v %9v %9v %9v", stage.client, longest["ordinary"], longest["strict"], longest["stolen"], longest["authority"])
+		for _, step := range []string{"ordinary", "strict", "stolen", "authority"} {
+			if pause, isMeasured := longest[step]; !isMeasured {
+				t.Errorf("%s: no record was measured for %s", step, stage.client)
+			} else if pause > longest["ordinary"]+pauseNoise {
+				t.Errorf("%s: a pause of %v for %s, and of %v in ordinary rolling restarts", step, pause, stage.client, longest["ordinary"])
+			}
 		}
 	}
 }

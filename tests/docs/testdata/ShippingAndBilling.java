@@ -27,7 +27,8 @@ public class ShippingAndBilling {
         var topology = new StreamsBuilder();
         shipping.put("default.key.serde", Serdes.StringSerde.class.getName());
         shipping.put("default.value.serde", Serdes.StringSerde.class.getName());
-        topology.stream("orders", Consumed.with(Serdes.String(), Serdes.String())).repartition().to("shipped");
+        topology.stream("orders", Consumed.with(Serdes.String(), Serdes.String())).repartition()
+                .peek((_, value) -> note("streamed", value)).to("shipped");
         var streams = new KafkaStreams(topology.build(), shipping);
         streams.setUncaughtExceptionHandler(error -> {
             System.out.println("FAILED shipping: " + error);
@@ -50,6 +51,11 @@ public class ShippingAndBilling {
         bill(Utils.loadProps("billing.properties"), stopping);
     }
 
+    /** Prints when a record has reached a point of its way. */
+    static void note(String event, String record) {
+        System.out.println(event + " " + record + " " + System.currentTimeMillis());
+    }
+
     static void bill(Properties settings, AtomicBoolean stopping) {
         settings.put("group.id", "billing");
         settings.put("auto.offset.reset", "earliest");
@@ -59,9 +65,12 @@ public class ShippingAndBilling {
             consumer.subscribe(List.of("shipped"));
             while (!stopping.get()) {
                 for (var record : consumer.poll(Duration.ofMillis(100))) {
+                    note("polled", record.value());
                     producer.send(new ProducerRecord<>("billed", record.key(), record.value()), (_, error) -> {
                         if (error != null) {
                             System.out.println("FAILED billing: " + error);
+                        } else {
+                            note("billed", record.value());
                         }
                     });
                 }

@@ -27,6 +27,7 @@ while not stopping:
         if record.error():
             print("FAILED", record.error(), flush=True)
         else:
+            print("archived", record.value().decode(), record.timestamp()[1])  # when Connect's source has read it
             print("got", record.value().decode(), now(), flush=True)
 producer.flush()
 consumer.close()
