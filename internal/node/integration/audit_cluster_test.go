@@ -244,7 +244,8 @@ func TestRolledBackAuditLogIsAGap(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var settings []string
-			if key := filepath.Join(t.TempDir(), "audit.key"); name == "chained" {
+			if name == "chained" {
+				key := filepath.Join(t.TempDir(), "audit.key")
 				orPanic(keys.CreateFile(key))
 				settings = append(settings, "barnabas.audit.key.file="+key)
 			}
