@@ -61,7 +61,8 @@ func TestReassignmentsOfPartitionsAreAskedOnlyWithPermission(t *testing.T) {
 			hasAsked = true
 			return true
 		}
-		if v.movingTest()("orders", 0); hasAsked != (grants != nil) {
+		v.movingTest()("orders", 0)
+		if hasAsked != (grants != nil) {
 			t.Errorf("with %v, the page has asked: %t", grants, hasAsked)
 		}
 	}
