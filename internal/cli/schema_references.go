@@ -54,7 +54,7 @@ func (s *schemaFile) read(e *env, path string) error {
 	if err != nil {
 		return &session.Failure{What: "cannot read the schema", Cause: err}
 	}
-	if s.kind == "" && strings.HasSuffix(path, ".proto") {
+	if s.kind == "" && strings.EqualFold(filepath.Ext(path), ".proto") {
 		s.kind = "protobuf"
 	}
 	types := map[string]sr.SchemaType{"": sr.TypeAvro, "avro": sr.TypeAvro, "json": sr.TypeJSON, "protobuf": sr.TypeProtobuf}
