@@ -27,6 +27,7 @@ type options struct {
 	parts            []string
 	only             *regexp.Regexp
 	program, other   string
+	printsMarkdown   bool
 }
 
 var allParts = []string{"usual", "shapes", "tenfold", "link"}
@@ -38,6 +39,7 @@ func main() {
 	flag.IntVar(&o.entries, "entries", 200, "the usual number of topics, of subjects and of principals")
 	flag.IntVar(&o.rounds, "rounds", 1, "runs of each part; the median counts")
 	flag.StringVar(&o.other, "other", "", "a git revision or a program to compare with; earlier stands for the one that tests upgrade from")
+	flag.BoolVar(&o.printsMarkdown, "markdown", false, "after the part tenfold, print the table of docs/reference/performance.md")
 	parts := flag.String("parts", strings.Join(allParts, ","), "the usual size, other shapes of records, ten times the size, and a link of 80 ms")
 	only := flag.String("only", "", "a regular expression for the names of the scenarios")
 	flag.Parse()
@@ -96,6 +98,9 @@ func (o options) run() error {
 			usual = got
 		}
 		got.print(o, p, usual)
+		if o.printsMarkdown && p.name == "tenfold" {
+			got.printMarkdown(o, o.records*p.scale)
+		}
 	}
 	if !slices.Contains(o.parts, "link") {
 		return nil

@@ -19,6 +19,8 @@ type cost struct {
 
 func (c cost) cpu() time.Duration { return c.command + c.brokers }
 
+func byWall(a, b cost) int { return cmp.Compare(a.wall, b.wall) }
+
 // results has the runs of each scenario.
 type results map[string][]cost
 
@@ -29,7 +31,7 @@ func (r results) median(name string) (cost, bool) {
 	if len(r[name]) == 0 {
 		return cost{}, false
 	}
-	return slices.SortedFunc(slices.Values(r[name]), func(a, b cost) int { return cmp.Compare(a.wall, b.wall) })[len(r[name])/2], true
+	return slices.SortedFunc(slices.Values(r[name]), byWall)[len(r[name])/2], true
 }
 
 // goal is the most that the time of one scenario may be, divided by that of another.
@@ -101,4 +103,23 @@ func (r results) print(o options, p part, usual results) {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%g\t%s\n", g.name, g.divisor, ratio(a.wall, b.wall), g.most, ratio(a.cpu(), b.cpu()))
 		}
 	}
+}
+
+// printMarkdown writes the rates of the scenarios that the manual shows.
+func (r results) printMarkdown(o options, records int) {
+	fmt.Printf("\n| median (range) of %d rounds with %d records | thousand records/s | memory of the command, MB |\n|---|--:|--:|\n", o.rounds, records)
+	rate := func(c cost) float64 { return float64(records) / 1000 / c.wall.Seconds() }
+	for _, name := range []string{"kcat -P", producePlain, "produce --json", "produce with Avro", "consume -o json", "consume with Avro",
+		"backup", "restore", "copy", "REST, 100 records in a request"} {
+		c, ok := r.median(name)
+		if !ok {
+			continue
+		}
+		memory := "-"
+		if c.memory > 0 {
+			memory = fmt.Sprint(c.memory >> 20)
+		}
+		fmt.Printf("| %s | %.0f (%.0f–%.0f) | %s |\n", name, rate(c), rate(slices.MaxFunc(r[name], byWall)), rate(slices.MinFunc(r[name], byWall)), memory)
+	}
+	fmt.Printf("\nAll rows are from one run on %s, with the seed %d.\n", time.Now().Format(time.DateOnly), o.seed)
 }
