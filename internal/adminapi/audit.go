@@ -3,11 +3,13 @@ package adminapi
 import (
 	"encoding/json"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
 )
 
 // AuditTopic is the name on which a caller needs Read to search the audit log. No such topic has to exist. Monitoring tools commonly
 // may describe the cluster, and must not see the names in the log for that alone.
-const AuditTopic = "__barnabas_audit"
+const AuditTopic = acl.AuditTopic
 
 // MaxAuditTexts limits the texts of an [AuditScan].
 const MaxAuditTexts = 32

@@ -53,7 +53,14 @@ func (f *Filter) matchesPrincipal(e *audit.Event) bool {
 	case strings.Contains(f.Principal, ":"):
 		return concerns(e, f.Principal)
 	}
-	return concerns(e, "User:"+f.Principal) || concerns(e, "Account:"+f.Principal)
+	return concerns(e, "User:"+f.Principal) || concerns(e, "Account:"+f.Principal) || concernsAccountOfAnyDomain(e, f.Principal)
+}
+
+// concernsAccountOfAnyDomain finds Account:alice@EXAMPLE.COM by the name alice, with which she logs in.
+func concernsAccountOfAnyDomain(e *audit.Event, name string) bool {
+	prefix := "Account:" + name + "@"
+	return strings.HasPrefix(e.Principal, prefix) || strings.HasPrefix(e.Tried, prefix) ||
+		slices.ContainsFunc(e.Changes, func(c audit.Change) bool { return strings.Contains(c.What+" "+c.Resource, " "+prefix) })
 }
 
 // concerns reports whether the principal has acted, has been tried in a login, or is the subject of a change.
