@@ -32,7 +32,8 @@ With --client it prints only the settings with which such a client logs in as th
 				return err
 			}
 			if u.IsUnknown() {
-				return &session.Failure{What: "there is no user " + args[0], Why: "no password, ACL, quota or token has this name"}
+				return &session.Failure{What: "there is no user " + args[0], Why: "no password, ACL, quota or token has this name",
+					Advice: "Name an account of a directory as Account:NAME@DOMAIN."}
 			}
 			return a.showUser(u)
 		},

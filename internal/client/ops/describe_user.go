@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,6 +28,8 @@ type UserDescription struct {
 	Groups      []string          `json:"groups"` // of barnabas.acl.principal.groups
 	ACLs        []acl.Binding     `json:"-"`      // those for the user, its groups and User:*
 	NotSeen     []string          `json:"notSeen"`
+
+	principal auth.Principal // a user or an account, whose name is in User
 }
 
 // UserConnections are the open connections of one client.
@@ -49,7 +52,8 @@ func (u *UserDescription) noteUnseen(part string, err error) {
 	}
 }
 
-// DescribeUser asks all brokers about a user. It fails only if it cannot list the brokers or the SCRAM users.
+// DescribeUser asks all brokers about a user. The name may also be a principal, as the audit log and the ACLs show it: User:alice, or
+// Account:alice@EXAMPLE.COM. It fails only if it cannot list the brokers or the SCRAM users.
 func (a *Admin) DescribeUser(ctx context.Context, name string) (*UserDescription, error) {
 	nodes, err := a.Nodes(ctx)
 	if err != nil {
@@ -60,7 +64,16 @@ func (a *Admin) DescribeUser(ctx context.Context, name string) (*UserDescription
 	if err != nil {
 		return nil, err
 	}
-	u := &UserDescription{User: name, Passwords: []facts.Password{}, Tokens: []adminapi.Token{}, Quotas: []EntityQuotas{},
+	who := auth.User(name)
+	if named := auth.ParsePrincipal(name); len(credentials) == 0 && named.Name != "" && (named.Type == who.Type || named.IsAccount()) {
+		who, name = named, named.Name
+		if !who.IsAccount() {
+			if credentials, err = ScramUsers(ctx, client, name); err != nil {
+				return nil, err
+			}
+		}
+	}
+	u := &UserDescription{principal: who, User: name, Passwords: []facts.Password{}, Tokens: []adminapi.Token{}, Quotas: []EntityQuotas{},
 		Groups: []string{}, NotSeen: []string{}}
 	for _, c := range credentials {
 		u.addPassword(facts.Password{User: name, Mechanism: c.Mechanism})
@@ -75,7 +88,11 @@ func (a *Admin) DescribeUser(ctx context.Context, name string) (*UserDescription
 	}
 	u.askBrokers(ctx, a.AsClient(), live)
 	u.readConnections(ctx, a.AsClient(), live)
-	u.readTokens(ctx, client)
+	if who.IsAccount() { // it can own no tokens
+		u.noteUnseen("the ACLs of its groups", errors.New("only the directory knows them; `barnabas acl explain --config` asks it"))
+	} else {
+		u.readTokens(ctx, client)
+	}
 	for _, entity := range []QuotaEntity{{"user": &name}, {"user": nil}} {
 		quotas, err := QuotasOf(ctx, client, entity, false)
 		u.Quotas = append(u.Quotas, quotas...)
@@ -84,7 +101,7 @@ func (a *Admin) DescribeUser(ctx context.Context, name string) (*UserDescription
 			break
 		}
 	}
-	for _, principal := range append([]string{"User:" + name, acl.WildcardPrincipal}, u.Groups...) {
+	for _, principal := range append([]string{who.String(), acl.WildcardPrincipal}, u.Groups...) {
 		filter := acl.Everything
 		filter.Principal = &principal
 		list, err := DescribeACLs(ctx, client, &filter)
@@ -121,11 +138,11 @@ func (u *UserDescription) askBrokers(ctx context.Context, client Client, brokers
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		b := reports[id]
 		for _, p := range b.Passwords {
-			if p.User == u.User {
+			if auth.User(p.User) == u.principal {
 				u.addPassword(p)
 			}
 		}
-		if i := slices.IndexFunc(b.UserUses, func(use facts.UserUse) bool { return use.User == u.User }); i >= 0 {
+		if i := slices.IndexFunc(b.UserUses, func(use facts.UserUse) bool { return auth.User(use.User) == u.principal }); i >= 0 {
 			if u.Use == nil {
 				u.Use = new(facts.UserUse)
 			}
@@ -134,9 +151,9 @@ func (u *UserDescription) askBrokers(ctx context.Context, client Client, brokers
 		if b.Authorizer == nil {
 			continue
 		}
-		u.IsSuperUser = u.IsSuperUser || slices.Contains(b.Authorizer.SuperUsers, "User:"+u.User)
+		u.IsSuperUser = u.IsSuperUser || slices.Contains(b.Authorizer.SuperUsers, u.principal.String())
 		for group, members := range b.Authorizer.Groups {
-			if slices.Contains(members, "User:"+u.User) && !slices.Contains(u.Groups, group) {
+			if slices.Contains(members, u.principal.String()) && !slices.Contains(u.Groups, group) {
 				u.Groups = append(u.Groups, group)
 			}
 		}
@@ -152,7 +169,7 @@ func (u *UserDescription) readConnections(ctx context.Context, client Client, br
 	}
 	listed := 0
 	for _, c := range clients {
-		if c.Principal == "User:"+u.User && c.Connections > 0 {
+		if c.Principal == u.principal.String() && c.Connections > 0 {
 			u.Connections, listed = append(u.Connections, UserConnections{c.Host, c.ClientID, c.Connections}), listed+c.Connections
 		}
 	}
