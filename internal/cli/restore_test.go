@@ -36,6 +36,7 @@ func TestDryRunOfRestoreFailsWhereTheRestoreWould(t *testing.T) {
 	dir := from.backup("orders")
 	to.expect("the cluster has no authorizer", to.run(1, "restore", dir, "--acls"))
 	to.expect("INVALID_REPLICATION_FACTOR", to.run(1, "restore", dir, "--no-acls", "--replication-factor", "3"))
+	to.expect("--replication-factor N", to.run(1, "restore", dir, "--no-acls", "--replication-factor", "3"))
 	to.expect("INVALID_TOPIC_EXCEPTION", to.run(1, "restore", dir, "orders", "--as", "no name"))
 	to.expect("would restore 1 record; 1 new topic", to.run(0, "restore", dir, "--no-acls"))
 	to.run(0, "topic", "create", "orders", "-c", "max.message.bytes=2000")

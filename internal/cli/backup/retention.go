@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
@@ -79,7 +81,12 @@ func retentionForNewTopic(inherited, inTarget map[string]string, minMs int64) ma
 // planNewTopic sets t.retention and t.settings for a topic that the target lacks, and asks whether the target would create it. The plan
 // is to set the given defaults for all brokers first.
 func (t *transfer) planNewTopic(ctx context.Context, target *Cluster, defaults map[string]string, minMs int64) (err error) {
-	if t.settings, err = target.previewTopic(ctx, &t.Topic, t.settingsWith()); err != nil {
+	t.settings, err = target.previewTopic(ctx, &t.Topic, t.settingsWith())
+	if rejection, ok := errors.AsType[*ops.Error](err); ok && errors.Is(err, kerr.InvalidReplicationFactor) {
+		return &Error{What: rejection.Op, Why: rejection.Reason, Err: rejection.Err,
+			Advice: "--replication-factor N gives new topics fewer replicas; `barnabas cluster brokers` shows how many brokers there are."}
+	}
+	if err != nil {
 		return err
 	}
 	applyDefaults(t.settings, t.Settings, defaults)
