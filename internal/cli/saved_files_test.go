@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"crypto/rand"
 	"fmt"
 	"net/http"
 	"os"
@@ -56,6 +57,16 @@ func TestProduceReadsLinesAsPeopleSaveThem(t *testing.T) {
 func TestFileWithABadLineWritesNothing(t *testing.T) {
 	t.Parallel()
 	parent := withOrderSchema(t)
+	var noise strings.Builder
+	for noise.Len() < 30_000 {
+		noise.WriteString(rand.Text())
+	}
+	parent.run(0, "topic", "create", "repeats", "-c", "max.message.bytes=10000")
+	parent.run(0, "produce", "repeats", "--compression", "zstd", "--file", writeTemporary(t, "lines", strings.Repeat("x", 30_000)))
+	parent.expect("line 2: it is too large", parent.run(1, "produce", "new", "--file", writeTemporary(t, "lines", "a\n"+strings.Repeat("x", 3<<20))))
+	if topics := parent.run(0, "topic", "list"); strings.Contains(topics, "new") {
+		t.Errorf("a file with a bad line has created its topic:\n%s", topics)
+	}
 	for topic, tt := range map[string]struct{ file, flags, want string }{
 		"schema":       {strings.Repeat("{\"id\":1}\n", 30_000) + `{"id":"two"}`, "--value-schema order", "line 30001"},
 		"separator":    {"a:1\n\nb\n", "-K :", "line 3"},
@@ -67,6 +78,7 @@ func TestFileWithABadLineWritesNothing(t *testing.T) {
 		"cr-large":     {strings.Repeat("a\r", 1<<20), "", "CR alone"},
 		"small":        {"a\n" + strings.Repeat("x", 10_000), "", "line 2: it is too large"},
 		"small-header": {`{}` + "\n" + `{"headers":[{"key":"` + strings.Repeat("x", 10_000) + `"}]}`, "--json", "line 2: it is too large"},
+		"compressed":   {"a\n" + noise.String(), "--compression zstd", "line 2: it is too large"},
 		"microseconds": {"{}\n{\"timestamp\":1767225600000000}", "--json", "line 2: its timestamp"},
 		"compacted":    {"a:1\n:2\n", "-K : -Z", "line 2: it has no key"},
 	} {

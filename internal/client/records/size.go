@@ -1,7 +1,9 @@
 package records
 
 import (
+	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -31,4 +33,19 @@ func LeastBatchBytes(r *kgo.Record) int {
 		size += len(h.Key) + len(h.Value) + 2
 	}
 	return size
+}
+
+// LeastCompressedBytes is like [LeastBatchBytes], for a compressed batch. It compresses the record's contents without their lengths. That
+// can change the result a little in either direction, so a hundredth is taken off.
+func LeastCompressedBytes(r *kgo.Record, codec kgo.CompressionCodec) int {
+	contents := slices.Concat(r.Key, r.Value)
+	for _, h := range r.Headers {
+		contents = append(append(contents, h.Key...), h.Value...)
+	}
+	compressor, _ := kgo.DefaultCompressor(codec) // it is nil without compression, and fails only for a codec that does not exist
+	if compressor == nil {
+		return len(contents)
+	}
+	compressed, _ := compressor.Compress(new(bytes.Buffer), contents)
+	return min(len(compressed), len(contents)) * 99 / 100
 }

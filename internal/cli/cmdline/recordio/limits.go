@@ -7,9 +7,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
@@ -21,8 +23,8 @@ const (
 	minBatchBytes = 512
 )
 
-// topicLimits are the settings by which a broker rejects or soon deletes a record. They allow everything if the topic does not exist yet, or if the
-// user may not read them. The broker then decides.
+// topicLimits are the settings by which a broker rejects or soon deletes a record. They allow everything if the user may not read
+// them. The broker then decides.
 type topicLimits struct {
 	messageBytes      int64         // of a batch, after its compression
 	beforeMs, afterMs int64         // how far a timestamp may be from the broker's time
@@ -31,8 +33,8 @@ type topicLimits struct {
 
 func (p *placer) readLimits() topicLimits {
 	var settings map[string]string
-	if p.o.ParseLine == nil && p.mayReadSettings() {
-		settings, _ = p.readSettings(p.o.Topic)
+	if p.o.ParseLine == nil {
+		settings = p.readSettingsQuietly()
 	}
 	number := func(key string) int64 {
 		n, err := strconv.ParseInt(settings[key], 10, 64)
@@ -48,19 +50,26 @@ func (p *placer) readLimits() topicLimits {
 	return limits
 }
 
-// mayReadSettings asks for the user's permissions on the topic. A producer often lacks DescribeConfigs, and if each load just tried the
-// request, each would leave a denial in the audit log. Brokers before 2.3 do not report permissions.
-func (p *placer) mayReadSettings() bool {
+// readSettingsQuietly returns the settings of the topic, or those that it will get. It first asks for the user's permissions. A producer
+// often lacks DescribeConfigs, and if each load just tried the request, each would leave a denial in the audit log. Brokers before 2.3 do
+// not report permissions.
+func (p *placer) readSettingsQuietly() (settings map[string]string) {
 	ctx, cancel := context.WithTimeout(p.e.Ctx, p.e.Timeout)
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics, req.IncludeTopicAuthorizedOperations = []kmsg.MetadataRequestTopic{{Topic: &p.o.Topic}}, true
 	resp, err := req.RequestWith(ctx, p.client)
-	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0 {
-		return false
+	if err != nil || len(resp.Topics) != 1 {
+		return nil
 	}
-	allowed := resp.Topics[0].AuthorizedOperations
-	return allowed == math.MinInt32 || allowed&(1<<kmsg.ACLOperationDescribeConfigs) != 0
+	code, allowed := resp.Topics[0].ErrorCode, resp.Topics[0].AuthorizedOperations
+	if code == kerr.UnknownTopicOrPartition.Code && len(resp.Brokers) > 0 {
+		return ops.ReadLimitsOfNewTopic(ctx, ops.NewClient(p.client), resp.Brokers[0].NodeID)
+	}
+	if code == 0 && (allowed == math.MinInt32 || allowed&(1<<kmsg.ACLOperationDescribeConfigs) != 0) {
+		settings, _ = p.readSettings(p.o.Topic)
+	}
+	return settings
 }
 
 // noteInput counts bytes that have been read. Behind a short input, it lowers the size of batches to the topic's limit. Otherwise such a
@@ -79,8 +88,13 @@ func (p *placer) isLong() bool { return p.inputBytes > shortInputBytes }
 
 // checkLimits rejects a record that the topic would reject. About one that is within a few bytes of the limit, the broker decides.
 func (p *placer) checkLimits(r *kgo.Record) error {
-	if size := records.LeastBatchBytes(r); size > int(p.batchBytes.Load()) && size > p.maxRecordBytes() {
-		return p.tooLarge()
+	if size := records.LeastBatchBytes(r); size > int(p.batchBytes.Load()) {
+		if size > p.maxRecordBytes() {
+			return p.tooLarge()
+		}
+		if limit := p.limits().messageBytes; int64(size) > limit && int64(records.LeastCompressedBytes(r, codecs[p.o.Codec])) > limit {
+			return fmt.Errorf("it is too large for the topic %s also when compressed; the topic has max.message.bytes=%d (MESSAGE_TOO_LARGE)", p.o.Topic, limit)
+		}
 	}
 	ms := r.Timestamp.UnixMilli()
 	if ms < 0 || (p.earliestMs <= ms && ms <= p.latestMs) {

@@ -141,11 +141,11 @@ func (p *placer) warnOfAge(timestamp time.Time) {
 	}
 }
 
-// retentionOf returns the age at which a topic deletes records by their own timestamps. If the user may not read its
-// settings, that is Kafka's default.
+// retentionOf returns the age at which a topic deletes records by their own timestamps. If that setting is not
+// known, it is Kafka's default.
 func retentionOf(settings map[string]string) time.Duration {
 	const defaultRetention, never = 7 * 24 * time.Hour, time.Duration(math.MaxInt64)
-	if len(settings) == 0 {
+	if settings["retention.ms"] == "" {
 		return defaultRetention
 	}
 	retention, err := time.ParseDuration(settings["retention.ms"] + "ms")

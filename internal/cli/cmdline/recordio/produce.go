@@ -63,6 +63,9 @@ type ProduceOptions struct {
 	BeforeFirst func() error                           // is called before the first record is sent
 }
 
+var codecs = map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
+	"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
+
 // ClientOptions returns the options of a producer that gives up on a record after timeout. An unknown codec or number of
 // acknowledgements is a usage error.
 func (o *ProduceOptions) ClientOptions(timeout time.Duration) ([]kgo.Opt, error) {
@@ -76,8 +79,7 @@ func (o *ProduceOptions) ClientOptions(timeout time.Duration) ([]kgo.Opt, error)
 	if !o.hasTimestamps() {
 		opts = append(opts, kgo.RecordDeliveryTimeout(max(timeout, time.Second))) // the library's minimum is one second
 	}
-	codec, known := map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
-		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}[o.Codec]
+	codec, known := codecs[o.Codec]
 	if !known {
 		return nil, cmdline.Usagef("--compression must be none, gzip, snappy, lz4 or zstd, not %q", o.Codec)
 	}
