@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"net"
@@ -387,16 +386,6 @@ func serveRecoveringPanic(h http.Handler, w http.ResponseWriter, r *http.Request
 	defer fault.Recover(&err)
 	h.ServeHTTP(w, r)
 	return nil
-}
-
-// Reject responds to a request with an error in the JSON format of Confluent's APIs.
-func Reject(w http.ResponseWriter, status int, message string) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(struct {
-		Code    int    `json:"error_code"`
-		Message string `json:"message"`
-	}{status, message})
 }
 
 func peerOf(s *Server, c *connection, r *http.Request) auth.Peer {

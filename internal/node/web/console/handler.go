@@ -56,7 +56,7 @@ type Handler struct {
 	pages    map[string]*template.Template
 	version  string // digest of the assets; part of their URLs, so that browsers do not use stale copies
 	routes   *http.ServeMux
-	reads    activeReads
+	reads    web.KeyedSemaphore // see beginRead
 	scans    scanSlots
 	previews openPreviews
 	provider bool // users can log in through an identity provider

@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
-	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
@@ -47,60 +45,26 @@ const (
 	readers   = 6
 )
 
-// activeReads counts the record pages that are being loaded and the records that are being encoded, in total and per user.
-type activeReads struct {
-	mu    sync.Mutex
-	all   int
-	of    map[limit.Client]int
-	freed chan struct{} // closed when a read ends
-}
-
 var errBusy = inputError("too many record pages are loading at the moment: reload this page")
 
-// beginRead waits for a place among the active reads. Without a login, several people may count as one user. A page of a search
-// ends within seconds, so they take turns.
+// beginRead waits for a place among the record pages that are being loaded and the records that are being encoded. Without a login,
+// several people may count as one user. A page of a search ends within seconds, so they take turns.
 func (v *pageRequest) beginRead() (end func(), err error) {
 	ctx, cancel := context.WithTimeout(v.ctx, pageTimeout/3)
 	defer cancel()
-	who := v.who.Client()
-	for {
-		freed := v.h.reads.take(who)
-		if freed == nil {
-			return func() { v.h.reads.release(who) }, nil
-		}
-		select {
-		case <-freed:
-		case <-ctx.Done():
-			return nil, errBusy
-		}
+	leaveOwn, err := v.h.reads.Acquire(ctx, v.who.Client(), readersOf)
+	if err != nil {
+		return nil, errBusy
 	}
-}
-
-// take returns nil if it has got a place, and otherwise a channel that says when to try again.
-func (r *activeReads) take(who limit.Client) <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.of == nil {
-		r.of, r.freed = map[limit.Client]int{}, make(chan struct{})
+	leaveAll, err := v.h.reads.Acquire(ctx, "all users", readers)
+	if err != nil {
+		leaveOwn()
+		return nil, errBusy
 	}
-	if r.all >= readers || r.of[who] >= readersOf {
-		return r.freed
-	}
-	r.all++
-	r.of[who]++
-	return nil
-}
-
-func (r *activeReads) release(who limit.Client) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.all--
-	r.of[who]--
-	if r.of[who] == 0 {
-		delete(r.of, who)
-	}
-	close(r.freed)
-	r.freed = make(chan struct{})
+	return func() {
+		leaveAll()
+		leaveOwn()
+	}, nil
 }
 
 // scanSlots is what all searches of a node share. Both queues are in the order of arrival.

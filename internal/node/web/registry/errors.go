@@ -6,27 +6,11 @@ import (
 	"net/http"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/node/web"
 )
 
-// Error is a response that rejects a request, with an error code of Confluent's API. In a code of five digits, the first
-// three are the HTTP status.
-type Error struct {
-	Code    int    `json:"error_code"`
-	Message string `json:"message"`
-
-	denied *acl.Action // nil unless an ACL could allow the request
-}
-
-// Error returns the message.
-func (e *Error) Error() string { return e.Message }
-
-// Status returns the HTTP status.
-func (e *Error) Status() int {
-	if e.Code >= 10000 {
-		return e.Code / 100
-	}
-	return e.Code
-}
+// Error is the error that clients get.
+type Error = web.Error
 
 // Codes of Confluent's API.
 const (
@@ -66,7 +50,7 @@ func errorf(code int, format string, args ...any) *Error {
 
 // deniedf returns the error for a denied action.
 func deniedf(a acl.Action, format string, args ...any) *Error {
-	return &Error{Code: codeForbidden, Message: fmt.Sprintf(format, args...), denied: &a}
+	return &Error{Code: codeForbidden, Message: fmt.Sprintf(format, args...), Denied: &a}
 }
 
 // hasCode reports whether err is an [Error] with the code.

@@ -16,7 +16,7 @@ func (c *apiRequest) noteFailure(to route, e *Error) {
 	if f.Class == activity.Normal {
 		return
 	}
-	f.Status, f.Denied, f.Variant = e.Status(), e.denied, c.PathValue("id")+c.PathValue("guid")
+	f.Status, f.Denied, f.Variant = e.Status(), e.Denied, c.PathValue("id")+c.PathValue("guid")
 	what := "the registry"
 	if c.PathValue("subject") != "" {
 		what, f.Variant = "a subject", c.subject

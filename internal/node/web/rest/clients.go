@@ -75,7 +75,7 @@ func (h *Handler) clientOptions(who *request.Caller, more ...kgo.Opt) []kgo.Opt 
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(Self), kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
-			release, err := h.dialing.acquire(ctx, address)
+			release, err := h.dialing.Acquire(ctx, address, maxDialing)
 			if err != nil {
 				return nil, err
 			}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -213,10 +215,7 @@ func (c *consumerTable) closeAll() { c.closeOnce.Do(c.removeAll) }
 func (c *consumerTable) removeAll() {
 	c.beginClosing()
 	c.mu.Lock()
-	all := make([]*consumerInstance, 0, len(c.of))
-	for _, i := range c.of {
-		all = append(all, i)
-	}
+	all := slices.Collect(maps.Values(c.of))
 	c.mu.Unlock()
 	var closing sync.WaitGroup
 	for _, i := range all {

@@ -18,10 +18,10 @@ func (c *apiRequest) noteFailure(err error) {
 		return
 	}
 	f := describeError(c.Method, e)
-	f.Status, f.Reason = e.status(), fmt.Sprintf("error %d: %s", e.Code, f.Reason)
+	f.Status, f.Reason = e.Status(), fmt.Sprintf("error %d: %s", e.Code, f.Reason)
 	switch topic, group := c.PathValue("topic"), c.PathValue("group"); {
-	case e.denied != nil:
-		f.Resource, f.Denied = e.denied.Resource, e.denied
+	case e.Denied != nil:
+		f.Resource, f.Denied = e.Denied.Resource, e.Denied
 	case topic != "":
 		f.Resource = acl.Topic(topic)
 	case group != "":
@@ -36,7 +36,7 @@ func describeError(method string, e *Error) activity.Failure {
 		return activity.Failure{Class: class, Reason: reason, Summary: summary, Advice: advice}
 	}
 	const asErrorSays = "correct the request, as the client's error says"
-	switch status := e.status(); {
+	switch status := e.Status(); {
 	case e.Code == codeInstanceNotFound && method != http.MethodDelete:
 		// A client that polls seldom gets it once for each instance, and then creates a new one.
 		return failure(activity.Transient, "the consumer instance does not exist at this broker", "uses a REST consumer that does not exist",

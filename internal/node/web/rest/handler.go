@@ -62,9 +62,9 @@ type Handler struct {
 	clients      clientCache
 	consumers    consumerTable
 	converting   *limit.FairSemaphore // limits concurrent conversions with schemas; see maxConverting
-	convertingOf keyedSemaphore       // by caller; see maxConvertingOf
+	convertingOf web.KeyedSemaphore   // by caller; see maxConvertingOf
 	bodies       bodyMemory
-	dialing      keyedSemaphore // by address of a broker; see maxDialing
+	dialing      web.KeyedSemaphore // by address of a broker; see maxDialing
 }
 
 // apiRequest is one request.
@@ -79,7 +79,6 @@ type apiRequest struct {
 // NewHandler returns the API.
 func NewHandler(opts Options) *Handler {
 	h := &Handler{opts: opts, converting: limit.NewFairSemaphore(maxConverting, maxWaiting)}
-	h.convertingOf.size, h.dialing.size = maxConvertingOf, maxDialing
 	h.clients.init()
 	h.consumers.init(opts.Memory.Open(mempool.Tasks))
 	h.bodies.pool.Memory = opts.Memory.Open(mempool.Tasks)
@@ -161,23 +160,8 @@ var responded any = &struct{ int }{}
 // noContent is returned by a handler that succeeds without a result (status 204).
 type noContent struct{}
 
-// Error is a response that rejects a request, with an error code of Confluent's API. In a code of five digits, the first three are the HTTP status.
-type Error struct {
-	Code    int    `json:"error_code"`
-	Message string `json:"message"`
-
-	denied *acl.Action // nil unless an ACL could allow the request
-}
-
-// Error returns the message.
-func (e *Error) Error() string { return e.Message }
-
-func (e *Error) status() int {
-	if e.Code >= 10000 {
-		return e.Code / 100
-	}
-	return e.Code
-}
+// Error is the error that clients get.
+type Error = web.Error
 
 // Codes of Confluent's API.
 const (
@@ -206,7 +190,7 @@ func errorf(code int, format string, args ...any) *Error {
 
 // deniedf returns the error for a denied action.
 func deniedf(a acl.Action, format string, args ...any) *Error {
-	return &Error{Code: codeForbidden, Message: fmt.Sprintf(format, args...), denied: &a}
+	return &Error{Code: codeForbidden, Message: fmt.Sprintf(format, args...), Denied: &a}
 }
 
 // clientError returns the error that the client gets.
@@ -254,7 +238,7 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 	status := http.StatusOK
 	switch {
 	case err != nil:
-		body, status = err, err.status()
+		body, status = err, err.Status()
 	case body == noContent{}:
 		w.WriteHeader(http.StatusNoContent)
 		return

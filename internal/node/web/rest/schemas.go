@@ -162,7 +162,7 @@ func (s *schemaAccess) clientError(err error) error {
 // request_percentage quota. A caller that is over it waits first, without a slot.
 func (s *schemaAccess) withConversionSlot(f func() ([]byte, error)) ([]byte, error) {
 	_ = pace.Sleep(s.c.Context(), s.throttle) // the context is checked below
-	release, err := s.c.h.convertingOf.acquire(s.c.Context(), s.c.who.Client())
+	release, err := s.c.h.convertingOf.Acquire(s.c.Context(), s.c.who.Client(), maxConvertingOf)
 	if err != nil {
 		return nil, err
 	}
