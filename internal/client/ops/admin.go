@@ -18,7 +18,7 @@ type Admin struct {
 	TimeoutMs int32 // for requests that carry a timeout for the broker
 
 	cluster *Cluster
-	target  kmsg.Requestor // gets the requests of Request: Raw, one broker, or the controllers
+	target  kmsg.Requestor // gets the requests of AsClient: Raw, one broker, or the controllers
 }
 
 // NewAdmin returns an Admin that sends its requests through cl. timeout and connect are as for [NewCluster]. Close also
@@ -84,13 +84,6 @@ func (a *Admin) TopicMetadata(ctx context.Context, names ...string) (kadm.Metada
 		}
 	}
 	return m, nil
-}
-
-// Request sends a kmsg request and returns the response as type T.
-func Request[T kmsg.Response](ctx context.Context, a *Admin, req kmsg.Request) (T, error) {
-	resp, err := a.target.Request(ctx, req)
-	typed, _ := resp.(T)
-	return typed, err
 }
 
 // LogDirs describes the log directories of a broker.

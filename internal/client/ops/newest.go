@@ -37,7 +37,7 @@ func (c *Cluster) newestBroker(ctx context.Context) (kmsg.Requestor, error) {
 	return newest, err
 }
 
-// Newest returns an Admin for which [Request] asks the broker that [Cluster.NewestTopics] would ask. So do the methods that
+// Newest returns an Admin whose [Admin.AsClient] asks the broker that [Cluster.NewestTopics] would ask. So do the methods that
 // list topics, ACLs, users and quotas. It shares its connections with a.
 func (a *Admin) Newest(ctx context.Context) (_ *Admin, err error) {
 	newest := *a
