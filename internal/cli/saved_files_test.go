@@ -163,7 +163,7 @@ func TestSchemaWithReferences(t *testing.T) {
 	write("money.proto", `import "currency.proto"; message Money { int32 cents = 1; Currency currency = 2; }`)
 	o.run(1, "schema", "register", "bills-value", write("bill.proto", `import "money.proto"; message Bill { Mony total = 1; }`))
 	bill := write("BILL.PROTO", `import "money.proto"; import "google/protobuf/timestamp.proto"; message Bill { Money total = 1; }`)
-	o.expect("currency.proto is not registered", o.run(1, "schema", "check", "bills-value", bill))
+	o.run(0, "schema", "check", "bills-value", bill)
 	o.expect("subject money.proto has the schema as version 1", o.run(0, "schema", "register", "bills-value", bill))
 	o.run(0, "schema", "check", "bills-value", bill)
 	o.run(0, "produce", "bills", "--value-schema", "latest", `{"total":{"cents":5}}`)

@@ -165,16 +165,9 @@ func schemaCheckCommand() *command {
 				return err
 			}
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
-				s, err := file.withReferences(ctx, registry, func(subject string, _ sr.Schema) (int, error) {
-					return 0, &session.Failure{What: "cannot check the schema", Why: "this version of the import " + subject + " is not registered",
-						Advice: "Check and register that file first, with its path as the subject. Or name a registered version with --reference."}
-				})
+				resp, err := file.check(ctx, registry, args[0])
 				if err != nil {
 					return err
-				}
-				resp, err := registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), args[0], -1, s)
-				if err != nil {
-					return session.WrapFailure(err, "cannot check the schema")
 				}
 				result := struct {
 					Compatible bool     `json:"compatible"`
@@ -203,6 +196,9 @@ The imports of a .proto file are read from its directory, or one above it. Each 
 				return err
 			}
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
+				if err := file.rejectBeforeImports(ctx, registry, args[0]); err != nil {
+					return err
+				}
 				s, err := file.withReferences(ctx, registry, func(subject string, imported sr.Schema) (int, error) {
 					row, err := registerSchema(ctx, registry, subject, imported)
 					if err != nil {

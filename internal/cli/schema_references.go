@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -13,7 +14,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/apply"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/node/web/registry"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
@@ -101,13 +104,13 @@ func (s *schemaFile) readImports(dir string) (err error) {
 
 // withReferences returns the schema with its references. As Confluent's serializers do, it takes the path of an imported file for the
 // subject of that file. If the subject lacks the file's text, missing returns the version that has it.
-func (s *schemaFile) withReferences(ctx context.Context, registry *sr.Client,
+func (s *schemaFile) withReferences(ctx context.Context, client *sr.Client,
 	missing func(subject string, schema sr.Schema) (version int, _ error)) (sr.Schema, error) {
 	known := map[string]sr.SchemaReference{}
 	var all []string
 	for _, named := range s.named {
 		subject, version := splitSubjectVersion(named[1])
-		found, err := registry.SchemaByVersion(ctx, subject, version)
+		found, err := client.SchemaByVersion(ctx, subject, version)
 		if err != nil {
 			return sr.Schema{}, session.WrapFailure(err, "cannot read the schema of %s", named[1])
 		}
@@ -121,11 +124,18 @@ func (s *schemaFile) withReferences(ctx context.Context, registry *sr.Client,
 		}
 		return schema
 	}
+	isNew := map[string]bool{} // a file that imports a new version is new too, and the registry may not know that version yet
 	for _, i := range s.imports {
 		schema := sr.Schema{Schema: i.Text, Type: sr.TypeProtobuf}
 		schema = refer(schema, importsOf(schema))
-		found, err := registry.LookupSchema(ctx, i.Name, schema)
-		if ops.RegistryStatus(err) == http.StatusNotFound {
+		var found sr.SubjectSchema
+		var err error
+		isNew[i.Name] = slices.ContainsFunc(schema.References, func(r sr.SchemaReference) bool { return isNew[r.Name] })
+		if !isNew[i.Name] {
+			found, err = client.LookupSchema(ctx, i.Name, schema)
+			isNew[i.Name] = ops.RegistryStatus(err) == http.StatusNotFound
+		}
+		if isNew[i.Name] {
 			found.Version, err = missing(i.Name, schema)
 		} else {
 			err = session.WrapFailure(err, "cannot look up the import %s", i.Name)
@@ -139,4 +149,65 @@ func (s *schemaFile) withReferences(ctx context.Context, registry *sr.Client,
 		all = imported // a flag may be for the import of an import
 	}
 	return refer(s.schema, all), nil
+}
+
+// importCheck is the result of [schemaFile.checkNewImports].
+type importCheck struct {
+	schema        sr.Schema // with its references
+	hasNewImports bool      // if it is false, nothing has been compared, because the registry can do that itself
+	reasons       []string  // why the schema or one of its imports is not compatible
+}
+
+// checkNewImports compares the imports that the registry lacks with their subjects, and then the schema with the given subject.
+// It registers nothing.
+func (s *schemaFile) checkNewImports(ctx context.Context, client *sr.Client, subject string) (c importCheck, err error) {
+	forecast := (&apply.Cluster{Registry: client, CheckSchema: registry.CheckInAdvance}).NewSchemaForecast()
+	add := func(subject string, schema sr.Schema, prefix string) (int, error) {
+		version, reasons, err := forecast.Add(ctx, subject, schema)
+		if err != nil {
+			return 0, &session.Failure{What: "cannot compare the schema with the versions of " + subject, Cause: err}
+		}
+		for _, reason := range reasons {
+			c.reasons = append(c.reasons, prefix+reason)
+		}
+		return version, nil
+	}
+	c.schema, err = s.withReferences(ctx, client, func(name string, imported sr.Schema) (int, error) {
+		c.hasNewImports = true
+		return add(name, imported, "the import "+name+": ")
+	})
+	if err == nil && c.hasNewImports {
+		_, err = add(subject, c.schema, "")
+	}
+	return c, err
+}
+
+// check returns why the registry would not take the schema for a subject. It registers nothing.
+func (s *schemaFile) check(ctx context.Context, client *sr.Client, subject string) (sr.CheckCompatibilityResult, error) {
+	c, err := s.checkNewImports(ctx, client, subject)
+	if err != nil || c.hasNewImports {
+		return sr.CheckCompatibilityResult{Is: len(c.reasons) == 0, Messages: c.reasons}, err
+	}
+	const asRegistration = -2 // all versions that the subject's level covers; -1 would compare only the latest
+	resp, err := client.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), subject, asRegistration, c.schema)
+	if ops.RegistryStatus(err) == http.StatusNotFound { // some registries respond so for a new subject
+		resp, err = client.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), subject, -1, c.schema)
+	}
+	return resp, session.WrapFailure(err, "cannot check the schema")
+}
+
+// rejectBeforeImports fails if the registry would reject the schema only after it has taken new imports, which would then stay.
+// If that cannot be foreseen, as for a subject in a context, the registry decides.
+func (s *schemaFile) rejectBeforeImports(ctx context.Context, client *sr.Client, subject string) error {
+	if len(s.imports) == 0 {
+		return nil
+	}
+	c, err := s.checkNewImports(ctx, client, subject)
+	switch {
+	case len(c.reasons) > 0:
+		return &session.Failure{What: "nothing was registered, because the schema is not compatible", Why: strings.Join(c.reasons, "; ")}
+	case errors.Is(err, apply.ErrNoForecast):
+		return nil
+	}
+	return err
 }
