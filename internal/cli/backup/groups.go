@@ -32,6 +32,13 @@ func (c *Cluster) listGroups(ctx context.Context) (kadm.ListedGroups, error) {
 	return groups, wrapError(err, "cannot list groups")
 }
 
+// checkCoordinators fails if some groups are on a broker that is down. A list of groups lacks them without an error.
+func (c *Cluster) checkCoordinators(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	return ops.CheckCoordinators(ctx, c.admin().AsClient())
+}
+
 // offsetReader reads the offsets of all groups in one set of topics after another. It asks all groups only once, because the work
 // would otherwise grow with the product of topics and groups. So it misses a group that has its first offset in a topic later.
 type offsetReader struct {
@@ -83,6 +90,9 @@ func (c *Cluster) fetchAllOffsets(ctx context.Context, groups []string) kadm.Fet
 func (r *offsetReader) findGroups(ctx context.Context, source *Cluster) {
 	r.groupsByTopic = map[string][]string{}
 	groups, err := source.listGroups(ctx) // with an error, it has the groups of the brokers that have responded
+	if err == nil {
+		err = source.checkCoordinators(ctx)
+	}
 	if err != nil {
 		r.lacks = append(r.lacks, newLack("", "the offsets of groups that could not be listed", err))
 	}

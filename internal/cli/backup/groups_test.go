@@ -2,6 +2,8 @@ package backup
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // listingCounter is a hook that counts ListGroups requests.
@@ -46,4 +49,20 @@ func TestGroupsAreListedOnceForAllTopics(t *testing.T) {
 	if got := listings.Load(); got >= topics {
 		t.Errorf("%d lists of all groups for %d topics", got, topics)
 	}
+}
+
+// A broker that is down is not asked for its groups, so each request succeeds although the list lacks them.
+func TestGroupsWithoutCoordinatorAreALack(t *testing.T) {
+	t.Parallel()
+	brokers := brokertest.StartCluster(t, 3, "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=3")
+	c := connect(t, brokers[0])
+	create(t, c, "orders", 1, nil)
+	_, err := c.commitOffsets(t.Context(), "orders", []Offset{{Group: "readers"}})
+	must(t, err)
+	brokers[2].Stop()
+	testkit.Eventually(t, "the groups of broker 3 are reported as lacking", func() bool {
+		var r offsetReader
+		r.findGroups(t.Context(), c)
+		return slices.ContainsFunc(r.lacks, func(l Lack) bool { return strings.Contains(l.Why, "no coordinator until the return of broker 3") })
+	})
 }
