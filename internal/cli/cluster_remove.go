@@ -81,43 +81,43 @@ func planRemoval(s *ops.State, id int32, earlier []int32, deletions int) (remove
 }
 
 func clusterRemoveCommand() *command {
-	var execute, leavesAuditLog bool
+	var leavesAuditLog bool
 	var wait time.Duration
 	return &command{
 		name: "remove", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Remove brokers or controllers that have been drained and permanently stopped",
 		detail: "Without --execute it only shows what it would do. If a node's controller is still running, only its broker is\n" +
 			"unregistered, and the node remains a voter. On ZooKeeper, deletions of topics then no longer wait for the broker.\n" +
 			"Searches of the cluster lose the node's audit log, so a cluster that keeps one also needs --leave-audit-log.",
+		previews: true,
 		flags: func(f *cmdline.FlagSet) {
-			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.Bool(&leavesAuditLog, "leave-audit-log", 0, "confirm that you have copied the audit files of the nodes, or do not need them")
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for the nodes to stop")
 		},
 		run: func(e *env, args []string) error {
+			ids, err := cmdline.ParseBrokerIDs(args)
+			if err != nil {
+				return err
+			}
 			var planned []int32 // nodes that a dry run has shown
-			for _, arg := range args {
-				id, err := cmdline.ParseBrokerID(arg)
-				if err != nil {
+			for _, id := range ids {
+				if err := e.removeNode(id, planned, leavesAuditLog, wait); err != nil {
 					return err
 				}
-				if err := e.removeNode(id, planned, execute, leavesAuditLog, wait); err != nil {
-					return err
-				}
-				if !execute {
+				if !e.execute {
 					planned = append(planned, id)
 				}
 			}
-			if !execute {
-				fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+			if !e.execute {
+				fmt.Fprintln(e.Stderr, PreviewNote)
 			}
 			return nil
 		},
 	}
 }
 
-// removeNode shows what has to be done to remove a node, and does it if execute is set. If the node is still running,
+// removeNode shows what has to be done to remove a node, and does it with --execute. If the node is still running,
 // removeNode waits a limited time for it to stop.
-func (e *env) removeNode(id int32, earlier []int32, execute, leavesAuditLog bool, wait time.Duration) error {
+func (e *env) removeNode(id int32, earlier []int32, leavesAuditLog bool, wait time.Duration) error {
 	var running error // set if the last attempt failed because the node was still running
 	err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 		s, err := a.Cluster().State(ctx)
@@ -136,14 +136,14 @@ func (e *env) removeNode(id int32, earlier []int32, execute, leavesAuditLog bool
 			err = a.checkRemoval(ctx, &plan)
 		}
 		plan.LeavesAuditLog = err == nil && a.MayHaveAuditLog(ctx, s.Brokers)
-		if plan.LeavesAuditLog && execute && !leavesAuditLog {
+		if plan.LeavesAuditLog && e.execute && !leavesAuditLog {
 			err = &session.Failure{What: fmt.Sprintf("node %d was not removed", id), Why: "its audit log is only on its disk",
 				Advice: "Copy " + auditFiles + ", and then add --leave-audit-log. `barnabas audit search FILE` reads the copy."}
 		}
-		if err == nil && execute && deletions > 0 {
+		if err == nil && e.execute && deletions > 0 {
 			err = ops.UnregisterBroker(ctx, controller, id)
 		}
-		if err == nil && execute {
+		if err == nil && e.execute {
 			err = a.removeVoterAndBroker(ctx, &plan)
 		}
 		running = nil

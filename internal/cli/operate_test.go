@@ -247,6 +247,7 @@ func TestRemoveBroker(t *testing.T) {
 	o.expect("it is running", o.run(1, "cluster", "remove", "3", "-x"))
 	o.expect("there is no broker 4", o.run(1, "cluster", "remove", "4"))
 	brokers[2].Stop()
+	o.expect("three", o.run(2, "cluster", "remove", "3", "three", "-x")) // and broker 3 stays
 	shown := o.run(0, "cluster", "remove", "3")
 	o.expect("nothing was changed", shown)
 	o.expect("broker 3 would be unregistered", shown)

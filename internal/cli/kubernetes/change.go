@@ -1,9 +1,7 @@
 package kubernetes
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -166,17 +164,13 @@ func (c Change) drain(size int, run Runner, out io.Writer) (ids []string, err er
 		_, err := fmt.Fprintln(out, "no broker goes")
 		return nil, err
 	}
-	var resp bytes.Buffer
-	if err := run(&resp, "cluster", "status", "-o", "json"); err != nil {
-		return nil, err
-	}
 	type broker struct{ ID int }
 	var status struct {
 		Brokers []broker
 		Drained []int
 	}
-	if err := json.Unmarshal(resp.Bytes(), &status); err != nil {
-		return nil, fmt.Errorf("read the status of the cluster: %w", err)
+	if err := run.decode(&status, "cluster", "status"); err != nil {
+		return nil, err
 	}
 	var forgotten []string
 	for id := c.Brokers; id < size; id++ {
