@@ -190,7 +190,8 @@ func describeRunningBrokers(ctx context.Context, a *ops.Admin, m *metadata.Image
 			// A resource also lists what it inherits. The default of all brokers is the own setting only of the one without a name.
 			isOfAllBrokers := c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig && r.ResourceName == ""
 			isOfBroker := c.Source == kmsg.ConfigSourceDynamicBrokerConfig && r.ResourceType == kmsg.ConfigResourceTypeBroker && r.ResourceName != ""
-			switch value := *cmp.Or(c.Value, new("")); {
+			value := *cmp.Or(c.Value, new(""))
+			switch {
 			case (isOfAllBrokers || isOfBroker) && !metadata.IsNodeState(c.Name): // the first Barnabas broker adds those keys
 				add(brokerKeyLine, r.ResourceName, c.Name, displayValue(c.Name, c.Value))
 			case c.Source == kmsg.ConfigSourceDynamicTopicConfig:
