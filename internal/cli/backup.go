@@ -25,7 +25,7 @@ func backupCommand() *command {
 		detail: `
 It saves all topics with their settings, the ACLs, the quotas and the cluster-wide broker settings. For each TOPIC,
 which is a name or a pattern such as 'orders*', it also saves the committed records, their schemas and the consumer
-group offsets. Topics are read one after another while clients keep running. Passwords cannot be saved. DIR must be
+group offsets. Topics are read at different moments, while clients keep running. Passwords cannot be saved. DIR must be
 new or empty.
 
 The exit code is 1 if the backup lacks something, such as a partition that cannot be read, records that retention has

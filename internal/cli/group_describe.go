@@ -20,20 +20,19 @@ func groupDescribeCommand() *command {
 		complete: []string{"group"},
 		runConnected: func(_ context.Context, a *admin, groups []string) error {
 			var described []ops.GroupDescription
-			err := a.forEachGroup(groups, func(ctx context.Context, name string) error {
-				d, err := a.DescribeGroup(ctx, name)
-				if err != nil {
-					return err
+			var errs []error
+			for r := range a.DescribeGroups(a.Ctx, groups, ops.AllDetails) {
+				if r.Err != nil {
+					errs = append(errs, r.Err)
+					continue
 				}
-				a.AddGroupHistory(ctx, &d)
-				a.AddGroupActivity(ctx, &d)
-				described = append(described, d)
+				d := r.Description
+				described, errs = append(described, d), append(errs, unknownLagFailure(r.Name, d.Offsets))
 				if d.IsLeftOut {
-					err = &session.Failure{What: "cannot read the last changes of group " + name, Why: d.ChangesError}
+					errs = append(errs, &session.Failure{What: "cannot read the last changes of group " + r.Name, Why: d.ChangesError})
 				}
-				return errors.Join(unknownLagFailure(name, d.Offsets), err)
-			})
-			return a.showPartial(described, asSections(described, writeGroupDescription), len(described), err)
+			}
+			return a.showPartial(described, asSections(described, writeGroupDescription), len(described), errors.Join(errs...))
 		},
 	}
 }
@@ -55,19 +54,17 @@ func groupOffsetsCommand() *command {
 			rows := []row{}
 			found := map[string]bool{}
 			t := newTable("GROUP", "TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG")
-			err := a.forEachGroup(groups, func(ctx context.Context, group string) error {
-				offsets, err := a.committedOffsets(ctx, group)
-				if err != nil {
-					return err
-				}
-				offsets = slices.DeleteFunc(offsets, func(o ops.GroupOffset) bool { return len(topics) > 0 && !slices.Contains(topics, o.Topic) })
+			var errs []error
+			for _, r := range a.committedOffsets(groups) {
+				offsets := slices.DeleteFunc(r.Description.Offsets, func(o ops.GroupOffset) bool { return len(topics) > 0 && !slices.Contains(topics, o.Topic) })
 				for _, o := range offsets {
 					found[o.Topic] = true
-					rows = append(rows, row{group, o})
-					t.addRow(group, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
+					rows = append(rows, row{r.Name, o})
+					t.addRow(r.Name, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
 				}
-				return unknownLagFailure(group, offsets)
-			})
+				errs = append(errs, r.Err, unknownLagFailure(r.Name, offsets))
+			}
+			err := errors.Join(errs...)
 			missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
 			if len(missing) > 0 && err == nil {
 				ctx, cancel := context.WithTimeout(a.Ctx, a.Timeout)
@@ -93,30 +90,22 @@ func unknownLagFailure(group string, offsets []ops.GroupOffset) error {
 		textIf(len(unknown) > 1, " and "+ops.FormatCount(len(unknown)-1, "more partition")))
 }
 
-// forEachGroup calls fn with each group, and returns the errors of all calls. It ends early if one call uses up --timeout,
-// because the other groups would fail in the same way.
-func (e *env) forEachGroup(names []string, fn func(ctx context.Context, name string) error) error {
-	var errs []error
-	last := e.ForEach(names, func(ctx context.Context, name string) error {
-		err := fn(ctx, name)
-		if ctx.Err() != nil {
-			return err
+// committedOffsets returns reports with the partitions that have a committed offset. It describes a group only if it finds none:
+// the group may not exist, or it may be a share group.
+func (a *admin) committedOffsets(groups []string) []ops.GroupReport {
+	reports := slices.Collect(a.DescribeGroups(a.Ctx, groups, ops.OnlyOffsets))
+	var names []string
+	var places []int // in reports
+	for i, r := range reports {
+		if len(r.Description.Offsets) == 0 && (r.Err == nil || errors.Is(r.Err, kerr.GroupIDNotFound)) {
+			names, places = append(names, r.Name), append(places, i)
 		}
-		errs = append(errs, err)
-		return nil
-	})
-	return errors.Join(append(errs, last)...)
-}
-
-// committedOffsets returns the entries of groupOffsets for the partitions that have a committed offset. It describes the
-// group only if it finds none: the group may not exist, or it may be a share group.
-func (a *admin) committedOffsets(ctx context.Context, name string) ([]ops.GroupOffset, error) {
-	offsets, _, err := a.GroupOffsets(ctx, &ops.Group{ID: name})
-	if len(offsets) > 0 || (err != nil && !errors.Is(err, kerr.GroupIDNotFound)) {
-		return offsets, err
 	}
-	d, err := a.DescribeGroup(ctx, name)
-	return slices.DeleteFunc(d.Offsets, func(o ops.GroupOffset) bool { return o.Committed < 0 }), err
+	for i, r := range slices.Collect(a.DescribeGroups(a.Ctx, names, ops.MembersAndOffsets)) {
+		r.Description.Offsets = slices.DeleteFunc(r.Description.Offsets, func(o ops.GroupOffset) bool { return o.Committed < 0 })
+		reports[places[i]] = r
+	}
+	return reports
 }
 
 func writeGroupDescription(d ops.GroupDescription, w io.Writer) {

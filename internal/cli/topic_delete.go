@@ -261,11 +261,13 @@ func (d topicDeletion) purge(ctx context.Context, a *admin, names []string, patt
 		defer fmt.Fprintln(a.Stderr, "nothing was changed: add --execute to purge these deleted topics")
 		return showDeletedTopics(a.env, chosen)
 	}
-	err = report.purge(ctx, a, chosen)
+	err = report.purge(a, chosen)
 	if len(report.Purged) == 0 {
 		return err
 	}
 	err = errors.Join(err, a.reportDone(report, report.lines()...))
+	ctx, cancel := a.stepContext()
+	defer cancel()
 	warnOfLiveTopics(ctx, a, names)
 	return err
 }
@@ -290,14 +292,13 @@ type purgeReport struct {
 }
 
 // purge purges deleted topics. It goes on after a failure.
-func (r *purgeReport) purge(ctx context.Context, a *admin, topics []adminapi.DeletedTopic) error {
-	var errs []error
-	for i, t := range topics {
-		result, err := a.PurgeTopic(ctx, adminapi.TopicPurge{ID: t.ID, Name: t.Name, AwaitsObjects: i == len(topics)-1})
-		if err != nil {
-			errs = append(errs, err)
+func (r *purgeReport) purge(a *admin, topics []adminapi.DeletedTopic) error {
+	results, errs := ops.PurgeTopics(a.Ctx, ops.Timed(a.AsClient(), ops.QueuedTimeout(a.Timeout)), topics)
+	for i, result := range results {
+		if errs[i] != nil {
 			continue
 		}
+		t := topics[i]
 		r.Purged = append(r.Purged, t.Name)
 		r.AbsentBrokers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.AbsentBrokers, result.AbsentBrokers))))
 		r.UsesStore = r.UsesStore || result.UsesStore

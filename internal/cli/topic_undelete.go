@@ -83,7 +83,7 @@ the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the top
 				if err != nil {
 					return err
 				}
-				return showOrExecute(a, all, isSingle)
+				return showOrExecute(a, all, isSingle, o.mergeDir != "" || o.since != "")
 			})
 		},
 	}
@@ -97,15 +97,26 @@ type undeletion interface {
 	writeTo(w io.Writer)
 }
 
-// showOrExecute executes no plan while one has an obstacle.
-func showOrExecute(a *admin, all []undeletion, isSingle bool) (err error) {
+// showOrExecute executes no plan while one has an obstacle. isSlow says that the plans copy records or read the object store, and
+// so cannot share a connection.
+func showOrExecute(a *admin, all []undeletion, isSingle, isSlow bool) (err error) {
 	for _, u := range all {
 		err = errors.Join(err, u.obstacle(a.execute))
 	}
-	for _, u := range all {
-		if a.execute && err == nil && u.hasWork() {
-			err = u.execute(a)
+	execute := func(_ int, u undeletion) error {
+		if !u.hasWork() {
+			return nil
 		}
+		return u.execute(a)
+	}
+	switch {
+	case !a.execute || err != nil:
+	case isSlow:
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = execute(i, all[i])
+		}
+	default:
+		err = errors.Join(ops.Concurrently(all, execute)...)
 	}
 	var result any = all
 	if isSingle {
@@ -146,11 +157,12 @@ type topicUndeletion struct {
 	Access   []string                `json:"access"` // who may read the topic
 	Executed bool                    `json:"executed"`
 
-	flags   *undeleteFlags
-	brokers []int32
-	users   []string        // of the live topic
-	merge   *backup.Merge   // nil without --merge
-	change  *ops.Undeletion // nil if the topic has come back already
+	flags      *undeleteFlags
+	brokers    []int32
+	unreported error           // why Groups may lack some
+	users      []string        // of the live topic
+	merge      *backup.Merge   // nil without --merge
+	change     *ops.Undeletion // nil if the topic has come back already
 }
 
 func (o *undeleteFlags) planTopics(ctx context.Context, a *admin, names []string, patterns []topicPattern) (all []undeletion, _ error) {
@@ -174,6 +186,7 @@ func (o *undeleteFlags) planTopics(ctx context.Context, a *admin, names []string
 	if err != nil {
 		return nil, err
 	}
+	var plans []*topicUndeletion
 	for _, name := range names {
 		u := &topicUndeletion{Name: name, Others: deleted[name], flags: o, brokers: m.Brokers.NodeIDs(), users: users[name].Names()}
 		if o.mergeDir != "" {
@@ -181,8 +194,27 @@ func (o *undeleteFlags) planTopics(ctx context.Context, a *admin, names []string
 				return nil, backupFailure(err)
 			}
 		}
-		if err := u.plan(a, m.Topics[name], users[name]); err != nil {
-			return nil, err
+		plans = append(plans, u)
+	}
+	errs := ops.Concurrently(plans, func(_ int, u *topicUndeletion) error { return u.plan(a, m.Topics[u.Name], users[u.Name]) })
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
+	}
+	ctx, cancel := a.stepContext()
+	defer cancel()
+	filters := make([]acl.Filter, len(names))
+	for i := range names {
+		filters[i] = acl.Everything
+		filters[i].ResourceType, filters[i].ResourceName, filters[i].PatternType = acl.TopicResource, &names[i], acl.MatchPattern
+	}
+	bindings, aclErr := ops.SelectACLs(ctx, a.AsClient(), filters)
+	slices.SortFunc(bindings, func(x, y acl.Binding) int { return x.Compare(&y) })
+	for i, u := range plans {
+		if u.unreported != nil {
+			printLine(a.Stderr, "warning: the plan may lack groups, whose positions come back too: %v", u.unreported)
+		}
+		if u.change != nil {
+			u.Access = describeReadAccess(&filters[i], bindings, aclErr)
 		}
 		all = append(all, u)
 	}
@@ -218,7 +250,7 @@ func (u *topicUndeletion) choose(liveID string, isUndeleted bool) error {
 }
 
 func (u *topicUndeletion) plan(a *admin, live kadm.TopicDetail, users ops.TopicUsers) (err error) {
-	ctx, cancel := a.stepContext()
+	ctx, cancel := context.WithTimeout(a.Ctx, ops.QueuedTimeout(a.Timeout))
 	defer cancel()
 	liveID := ops.FormatTopicID(live.ID)
 	// Only the list of deleted topics is confirmed. The other facts can come from a broker that has missed the deletion.
@@ -242,11 +274,8 @@ func (u *topicUndeletion) plan(a *admin, live kadm.TopicDetail, users ops.TopicU
 	}
 	u.change, u.UndeletePlan = change, change.UndeletePlan
 	groups, unreported := ops.KeptPositions(ctx, a.AsClient(), u.brokers, u.Deleted.ID)
-	if err := unreported.Err(); err != nil {
-		printLine(a.Stderr, "warning: the plan may lack groups, whose positions come back too: %v", err)
-	}
 	u.Lowered = ops.DescribeGroupsBeyond(ctx, a.AsClient(), adminapi.GroupsQuestion{Ends: u.ShortenedEnds(u.Deleted.ID), WereServed: true})
-	u.Groups, u.Access = groups, describeReadAccess(ctx, a, u.Name)
+	u.Groups, u.unreported = groups, unreported.Err()
 	return nil
 }
 
@@ -285,7 +314,7 @@ func (u *topicUndeletion) undelete(a *admin) error {
 		}
 	}
 	if u.Deleted.ID != "" {
-		ctx, cancel := a.stepContext()
+		ctx, cancel := context.WithTimeout(a.Ctx, ops.QueuedTimeout(a.Timeout))
 		defer cancel()
 		if _, err := u.change.Execute(ctx, a.AsClient(), ops.Confirmed); err != nil { // obstacle has asked for --accept-loss
 			return err
@@ -302,21 +331,24 @@ func (u *topicUndeletion) undelete(a *admin) error {
 }
 
 // describeReadAccess returns the ACLs that allow or deny reading a topic, or a line that says why it has none.
-func describeReadAccess(ctx context.Context, a *admin, topic string) (lines []string) {
-	bindings, err := a.DescribeACLs(ctx, &acl.Filter{ResourceType: acl.TopicResource, ResourceName: &topic, PatternType: acl.MatchPattern,
-		Operation: acl.AnyOperation, Permission: acl.AnyPermission})
+func describeReadAccess(topic *acl.Filter, bindings []acl.Binding, err error) (lines []string) {
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return []string{"every client, because the cluster has no authorizer"}
 	}
 	if err != nil {
 		return []string{"not known: " + err.Error()}
 	}
+	isCovered := false
 	for i := range bindings {
+		if !topic.Matches(&bindings[i]) {
+			continue
+		}
+		isCovered = true
 		if op := bindings[i].Operation; op == acl.Read || op == acl.All {
 			lines = append(lines, ops.FormatACL(&bindings[i]))
 		}
 	}
-	if len(bindings) == 0 {
+	if !isCovered {
 		return []string{"super users; all others only with allow.everyone.if.no.acl.found, because no ACL covers the name"}
 	}
 	return append(lines, "super users")

@@ -215,7 +215,8 @@ func (s *saver) prepareTopics(ctx context.Context, topics []*Topic) (files []*re
 		return nil
 	}
 	for i, err := range s.offsets.read(ctx, s.source, topics...) {
-		if name := topics[i].Name; err != nil {
+		if err != nil {
+			name := topics[i].Name
 			s.lacks = append(s.lacks, newLack(name, "the offsets of groups in "+name, err))
 		}
 	}

@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -71,8 +72,28 @@ func (e *env) kafkaAddACLs(o *aclflags.Options) error {
 	}
 	o.WarnOfHostNames(e.Stderr)
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
+		var resources []acl.Filter
+		for _, g := range groups {
+			resource := aclflags.Group{Pattern: g.Pattern}
+			resources = append(resources, resource.Filters()...)
+		}
+		listed, err := ops.SelectACLs(ctx, a.AsClient(), resources)
+		if err != nil {
+			return err
+		}
+		exists := map[acl.Binding]bool{}
+		for _, b := range listed {
+			exists[b] = true
+		}
+		var missing []acl.Binding
 		for i := range groups {
-			if err := e.kafkaAddMissingACLs(ctx, a, &groups[i]); err != nil {
+			missing = append(missing, e.printAddedACLs(&groups[i], exists)...)
+		}
+		for some := range slices.Chunk(missing, maxCreatedACLs) {
+			ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+			err := ops.JoinErrors(ops.CreateACLs(ctx, a.AsClient(), some))
+			cancel()
+			if err != nil {
 				return err
 			}
 		}
@@ -80,26 +101,22 @@ func (e *env) kafkaAddACLs(o *aclflags.Options) error {
 	})
 }
 
-// kafkaAddMissingACLs creates those ACLs of one resource that do not exist yet.
-func (e *env) kafkaAddMissingACLs(ctx context.Context, a *admin, g *aclflags.Group) error {
-	resource := aclflags.Group{Pattern: g.Pattern}
-	existing, err := ops.SelectACLs(ctx, a.AsClient(), resource.Filters())
-	if err != nil {
-		return err
-	}
-	var missing []acl.Binding
+// maxCreatedACLs keeps a request well below the 10,000 metadata records that a controller writes for one.
+const maxCreatedACLs = 1000
+
+// printAddedACLs says which ACLs of one resource exist and which are added, and returns the latter.
+func (e *env) printAddedACLs(g *aclflags.Group, exists map[acl.Binding]bool) (missing []acl.Binding) {
 	for _, b := range g.Bindings() {
-		if slices.Contains(existing, b) {
+		if exists[b] {
 			fmt.Fprintf(e.Stdout, "Acl (pattern=%s, entry=%s) already exists.\n", g.Pattern, aclflags.EntryText(&b))
 		} else {
 			missing = append(missing, b)
 		}
 	}
-	if len(missing) == 0 {
-		return nil
+	if len(missing) > 0 {
+		fmt.Fprintf(e.Stdout, "Adding ACLs for resource `%s`: \n %s\n\n", g.Pattern, formatACLEntries(missing))
 	}
-	fmt.Fprintf(e.Stdout, "Adding ACLs for resource `%s`: \n %s\n\n", g.Pattern, formatACLEntries(missing))
-	return ops.JoinErrors(ops.CreateACLs(ctx, a.AsClient(), missing))
+	return missing
 }
 
 func (e *env) kafkaRemoveACLs(o *aclflags.Options) error {
@@ -107,6 +124,7 @@ func (e *env) kafkaRemoveACLs(o *aclflags.Options) error {
 	if err != nil {
 		return err
 	}
+	var confirmed []*aclflags.Group
 	for i := range groups {
 		g := &groups[i]
 		question := fmt.Sprintf("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)", g.Pattern)
@@ -119,15 +137,20 @@ func (e *env) kafkaRemoveACLs(o *aclflags.Options) error {
 				continue
 			}
 		}
-		err := e.withAdmin(func(ctx context.Context, a *admin) error {
+		confirmed = append(confirmed, g)
+	}
+	if len(confirmed) == 0 {
+		return nil
+	}
+	// Each resource has its own request, because a controller rejects one that matches too many ACLs.
+	return e.withAdmin(func(_ context.Context, a *admin) error {
+		return cmp.Or(ops.Concurrently(confirmed, func(_ int, g *aclflags.Group) error {
+			ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+			defer cancel()
 			_, errs := ops.DeleteACLs(ctx, a.AsClient(), g.Filters())
 			return ops.JoinErrors(errs)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+		})...)
+	})
 }
 
 func (e *env) kafkaListACLs(o *aclflags.Options) error {

@@ -1,12 +1,12 @@
 package kafkatools
 
 import (
+	"cmp"
 	"context"
 	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -233,35 +233,16 @@ func (e *env) kafkaResetOffsets(a *admin, o *consumerGroupsOptions) error {
 	}
 	plan.HasGroups = o.allGroups || len(o.groups) > 1
 	plan.OnlyCommitted = true
-	byGroup, plans := map[string][]ops.OffsetChange{}, map[string]*ops.ResetPlan{}
-	err := e.ForEach(o.groups, func(ctx context.Context, group string) error {
-		plan.Group = group
-		g, err := a.GroupToReset(ctx, group)
-		if err != nil {
-			return err
-		}
-		if ops.RejectMembers(g) != nil {
-			return e.printGroupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State)
-		}
-		if err := ops.RejectShareGroup(g); err != nil {
-			return err
-		}
-		if plans[group], err = planning.PlanReset(ctx, a.Admin, g, o.topics, plan, e.Stdin); err == nil {
-			byGroup[group] = plans[group].Changes
-		}
-		return err
-	})
+	groups, plans, err := e.planGroupResets(a, o.groups, o.topics, plan)
 	if err == nil && o.execute {
-		err = e.ForEach(slices.Sorted(maps.Keys(byGroup)), func(ctx context.Context, group string) error {
-			results, err := plans[group].Execute(ctx, a.AsClient(), ops.Confirmed)
-			for _, line := range results.Lines() {
-				fmt.Fprintln(e.Stderr, session.EscapeControls(line))
-			}
-			return err
-		})
+		err = e.executeResets(a, plans)
 	}
 	if err != nil {
 		return err
+	}
+	byGroup := map[string][]ops.OffsetChange{}
+	for i, g := range groups {
+		byGroup[g.ID] = plans[i].Changes
 	}
 	if o.export {
 		err := writeOffsetsCSV(e.Stdout, o.groups, byGroup, plan.HasGroups)
@@ -276,6 +257,66 @@ func (e *env) kafkaResetOffsets(a *admin, o *consumerGroupsOptions) error {
 	}
 	e.printTable([]string{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}, rows)
 	return nil
+}
+
+// planGroupResets returns those of the named groups that have no members, each with its plan.
+func (e *env) planGroupResets(a *admin, names, topics []string, o planning.ResetOptions) (groups []*ops.Group, plans []*ops.ResetPlan, _ error) {
+	var ids []string
+	for r := range a.DescribeGroups(e.Ctx, slices.Compact(slices.Sorted(slices.Values(names))), ops.OnlyMembers) {
+		g, err := r.Group, r.Err
+		switch {
+		case errors.Is(err, kerr.GroupIDNotFound): // a commit creates it
+			g = &ops.Group{ID: r.Name}
+		case err != nil:
+			return nil, nil, err
+		case ops.RejectMembers(g) != nil:
+			err := e.printGroupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", g.ID, g.State)
+			if err != nil {
+				return nil, nil, err
+			}
+			continue
+		}
+		if err := ops.RejectShareGroup(g); err != nil {
+			return nil, nil, err
+		}
+		groups, ids = append(groups, g), append(ids, g.ID)
+	}
+	if len(groups) == 0 {
+		return nil, nil, nil
+	}
+	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+	resets, err := planning.ResetsOf(ctx, a.Admin, ids, topics, o, e.Stdin)
+	cancel()
+	for first := 0; err == nil && first < len(groups); first += ops.GroupsAtOnce {
+		end := min(first+ops.GroupsAtOnce, len(groups))
+		var some []*ops.ResetPlan
+		ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+		some, err = ops.PlanResets(ctx, a.AsClient(), groups[first:end], resets[first:end])
+		cancel()
+		plans = append(plans, some...)
+	}
+	return groups, plans, err
+}
+
+// executeResets commits the offsets of several groups at a time. If one fails, it says for all groups which offsets have moved.
+func (e *env) executeResets(a *admin, plans []*ops.ResetPlan) error {
+	results := make([]ops.Results, len(plans))
+	errs := ops.Concurrently(plans, func(i int, plan *ops.ResetPlan) (err error) {
+		ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+		defer cancel()
+		results[i], err = plan.Execute(ctx, a.AsClient(), ops.Confirmed)
+		return err
+	})
+	all := slices.Concat(results...)
+	for _, plan := range plans[len(errs):] {
+		for _, effect := range plan.Effects() {
+			all = append(all, ops.Result{Effect: effect, Outcome: ops.NotDone})
+		}
+	}
+	for _, line := range all.Lines() {
+		fmt.Fprintln(e.Stderr, session.EscapeControls(line))
+	}
+	return cmp.Or(errs...)
 }
 
 // writeOffsetsCSV writes the new offsets in the CSV format that --from-file accepts.

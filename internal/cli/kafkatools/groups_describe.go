@@ -2,7 +2,6 @@ package kafkatools
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -62,36 +61,47 @@ func listFilter(option, list string, valid ...string) (func(string) bool, error)
 }
 
 func (e *env) kafkaDescribeGroups(a *admin, o *consumerGroupsOptions) error {
-	return e.ForEach(o.groups, func(ctx context.Context, name string) error {
-		g, err := ops.DescribeGroup(ctx, a.AsClient(), name)
-		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+	detail := ops.MembersAndOffsets
+	if o.withState || o.members {
+		detail = ops.OnlyMembers
+	}
+	for r := range a.DescribeGroups(e.Ctx, o.groups, detail) {
+		if err := e.printGroup(&r, o); err != nil {
 			return err
 		}
-		// Apache Kafka has other tools for share groups and streams groups.
-		if err != nil || g.State == "Dead" || g.Type == ops.ShareGroup || g.Type == ops.StreamsGroup {
-			return e.printGroupsError("Consumer group '%s' does not exist.", name)
-		}
-		switch g.State {
-		case "Empty":
-			fmt.Fprintf(e.Stderr, "\nConsumer group '%s' has no active members.\n", name)
-		case "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling":
-			fmt.Fprintf(e.Stderr, "\nWarning: Consumer group '%s' is rebalancing.\n", name)
-		}
-		var hidden []string
-		if !o.verbose {
-			hidden = []string{"LEADER-EPOCH", "GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH", "CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH",
-				"TARGET-ASSIGNMENT", "UPGRADED"}
-		}
-		switch {
-		case o.withState:
-			e.printGroupState(g, hidden)
-		case o.members:
-			e.printGroupMembers(g, hidden)
-		default:
-			return e.printGroupOffsets(ctx, a, g, hidden)
-		}
-		return nil
-	})
+	}
+	return nil
+}
+
+func (e *env) printGroup(r *ops.GroupReport, o *consumerGroupsOptions) error {
+	g := r.Group
+	if g == nil && !errors.Is(r.Err, kerr.GroupIDNotFound) {
+		return r.Err
+	}
+	// Apache Kafka has other tools for share groups and streams groups.
+	if g == nil || g.State == "Dead" || g.Type == ops.ShareGroup || g.Type == ops.StreamsGroup {
+		return e.printGroupsError("Consumer group '%s' does not exist.", r.Name)
+	}
+	switch g.State {
+	case "Empty":
+		fmt.Fprintf(e.Stderr, "\nConsumer group '%s' has no active members.\n", r.Name)
+	case "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling":
+		fmt.Fprintf(e.Stderr, "\nWarning: Consumer group '%s' is rebalancing.\n", r.Name)
+	}
+	var hidden []string
+	if !o.verbose {
+		hidden = []string{"LEADER-EPOCH", "GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH", "CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH",
+			"TARGET-ASSIGNMENT", "UPGRADED"}
+	}
+	switch {
+	case o.withState:
+		e.printGroupState(g, hidden)
+	case o.members:
+		e.printGroupMembers(g, hidden)
+	case len(r.Description.Offsets) > 0:
+		e.printGroupOffsets(g, r.Description.Offsets, hidden)
+	}
+	return r.Err
 }
 
 func (e *env) printGroupState(g *ops.Group, hidden []string) {
@@ -100,11 +110,7 @@ func (e *env) printGroupState(g *ops.Group, hidden []string) {
 		[][]string{{g.ID, coordinator, g.Assignor, g.State, formatEpoch(g, g.Epoch), formatEpoch(g, g.TargetEpoch), fmt.Sprint(len(g.Members))}}, hidden...)
 }
 
-func (e *env) printGroupOffsets(ctx context.Context, a *admin, g *ops.Group, hidden []string) error {
-	offsets, _, err := a.GroupOffsets(ctx, g)
-	if err != nil || len(offsets) == 0 {
-		return err
-	}
+func (e *env) printGroupOffsets(g *ops.Group, offsets []ops.GroupOffset, hidden []string) {
 	var rows [][]string
 	for _, o := range offsets {
 		lag := session.OrDash(o.Lag)
@@ -116,7 +122,6 @@ func (e *env) printGroupOffsets(ctx context.Context, a *admin, g *ops.Group, hid
 	}
 	e.printTable([]string{"GROUP", "TOPIC", "PARTITION", "LEADER-EPOCH", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID"},
 		rows, hidden...)
-	return nil
 }
 
 func (e *env) printGroupMembers(g *ops.Group, hidden []string) {

@@ -18,13 +18,12 @@ func TestExportedOffsetsBelongToTheirGroups(t *testing.T) {
 	if err := writeOffsetsCSV(&file, groups, offsets, true); err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []map[string]map[int32]int64{{"t": {0: 5}}, {"t": {0: 7, 1: 9}}} {
-		got, err := planning.ReadResetFile(&planning.ResetOptions{File: "-", Group: groups[i], HasGroups: true}, bytes.NewReader(file.Bytes()))
-		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %v, %v of\n%s", groups[i], got, err, file.String())
-		}
+	want := []map[string]map[int32]int64{{"t": {0: 5}}, {"t": {0: 7, 1: 9}}}
+	got, err := planning.ReadResetFile(&planning.ResetOptions{File: "-", HasGroups: true}, groups, bytes.NewReader(file.Bytes()))
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%v, %v of\n%s", got, err, file.String())
 	}
-	if _, err := planning.ReadResetFile(&planning.ResetOptions{File: "-", Group: "a", HasGroups: true}, strings.NewReader("t,0,5\n")); err == nil {
+	if _, err := planning.ReadResetFile(&planning.ResetOptions{File: "-", HasGroups: true}, groups, strings.NewReader("t,0,5\n")); err == nil {
 		t.Error("all groups got the offsets of one")
 	}
 	file.Reset()

@@ -18,7 +18,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/suggest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -31,7 +30,7 @@ func (p *Plan) batches() iter.Seq[[]Change] {
 	return func(yield func([]Change) bool) {
 		for rest := p.Changes; len(rest) > 0; {
 			n, records := 1, rest[0].records()
-			for ; n < min(len(rest), batchSize) && rest[n].step == rest[0].step && !rest[0].step.needsOwnRequest(); n++ {
+			for ; n < min(len(rest), rest[0].step.maxBatch()) && rest[n].step == rest[0].step; n++ {
 				records += rest[n].records()
 				if records > maxBatchRecords {
 					break
@@ -45,8 +44,15 @@ func (p *Plan) batches() iter.Seq[[]Change] {
 	}
 }
 
-func (s step) needsOwnRequest() bool {
-	return s == setLevel || s == registerSchema || s == setCredential || s == deleteCredential
+// maxBatch returns how many changes of a step are sent together.
+func (s step) maxBatch() int {
+	switch s {
+	case setLevel, registerSchema:
+		return 1
+	case setCredential, deleteCredential: // on ZooKeeper, Apache Kafka writes one user after another before it responds
+		return 200
+	}
+	return batchSize
 }
 
 // records estimates the metadata records of a change.
@@ -224,7 +230,6 @@ func (r *run) send(ctx context.Context, batch []Change) []error {
 	if r.validateOnly {
 		return forAll(batch, nil)
 	}
-	login := first.credential.Login
 	switch first.step {
 	case deleteTopic:
 		return ignoring(kerr.UnknownTopicOrPartition, ops.DeleteTopics(ctx, client, each(batch, (*Change).topicRef))...)
@@ -233,16 +238,21 @@ func (r *run) send(ctx context.Context, batch []Change) []error {
 	case deleteAllow, deleteDeny:
 		_, errs := ops.DeleteACLs(ctx, client, each(batch, func(c *Change) acl.Filter { return ops.FilterOf(c.acl) }))
 		return errs
-	case setCredential:
-		set := ops.ScramUpsertion{Mechanism: login.Mechanism, Iterations: int(first.credential.Iterations), Password: r.passwords[login].Reveal()}
-		return []error{ops.SetScram(ctx, client, login.User, []ops.ScramUpsertion{set}, nil)}
+	case setCredential: // Execute has checked the length of the passwords
+		return ops.AlterScram(ctx, client, each(batch, r.scramChange))
 	case deleteCredential:
-		return ignoring(kerr.ResourceNotFound, ops.SetScram(ctx, client, login.User, nil, []kadm.ScramMechanism{login.Mechanism}))
+		return ignoring(kerr.ResourceNotFound, ops.AlterScram(ctx, client, each(batch, r.scramChange))...)
 	}
 	if first.step == setLevel {
 		return []error{first.level.Set(ctx, r.Registry)}
 	}
 	return []error{first.schema.register(ctx, r.Registry, true)}
+}
+
+func (r *run) scramChange(c *Change) ops.ScramChange {
+	login := c.credential.Login
+	set := ops.ScramUpsertion{Mechanism: login.Mechanism, Iterations: int(c.credential.Iterations), Password: r.passwords[login].Reveal()}
+	return ops.ScramChange{User: login.User, ScramUpsertion: set, IsDeletion: c.step == deleteCredential}
 }
 
 func each[T any](batch []Change, convert func(*Change) T) []T {

@@ -138,12 +138,38 @@ func DeleteACLs(ctx context.Context, client Client, filters []acl.Filter) (gone 
 	return gone, errs
 }
 
-// SelectACLs returns the ACLs that match any of the filters, without duplicates.
+// maxFilterRequests is the number of filters up to which each gets a request of its own. A request has room for only one.
+const maxFilterRequests = 16
+
+// SelectACLs returns the ACLs that match any of the filters, without duplicates. For many filters it lists all ACLs once.
 func SelectACLs(ctx context.Context, client Client, filters []acl.Filter) ([]acl.Binding, error) {
+	describe := func(f *acl.Filter) ([]acl.Binding, error) { return DescribeACLs(ctx, client, f) }
+	if len(filters) > maxFilterRequests {
+		listed, err := describe(new(acl.Everything))
+		if err != nil {
+			return nil, err
+		}
+		byName := map[string][]acl.Binding{}
+		for _, b := range listed {
+			byName[b.ResourceName] = append(byName[b.ResourceName], b)
+		}
+		describe = func(f *acl.Filter) (matching []acl.Binding, _ error) {
+			candidates := listed
+			if f.ResourceName != nil && f.PatternType != acl.MatchPattern {
+				candidates = byName[*f.ResourceName]
+			}
+			for i := range candidates {
+				if f.Matches(&candidates[i]) {
+					matching = append(matching, candidates[i])
+				}
+			}
+			return matching, nil
+		}
+	}
 	seen := map[acl.Binding]bool{}
 	var all []acl.Binding
 	for i := range filters {
-		list, err := DescribeACLs(ctx, client, &filters[i])
+		list, err := describe(&filters[i])
 		if err != nil {
 			return nil, err
 		}

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -69,38 +72,122 @@ type GroupOffset struct {
 	Err         error `json:"-"` // of which Error is the text
 }
 
-// DescribeGroup returns a group with its members, offsets and lag. If the group does not exist, the error wraps
-// kerr.GroupIDNotFound.
-func (a *Admin) DescribeGroup(ctx context.Context, name string) (d GroupDescription, err error) {
-	g, err := DescribeGroup(ctx, a.AsClient(), name)
-	if err != nil {
-		return d, err
+// GroupDetail says what [Admin.DescribeGroups] reads.
+type GroupDetail int
+
+const (
+	OnlyOffsets GroupDetail = iota // the committed offsets with their lag; it finds none for a share group
+	OnlyMembers
+	MembersAndOffsets // also the partitions that are assigned, and have no committed offset
+	AllDetails        // also the history and the activity
+)
+
+// GroupReport is what [Admin.DescribeGroups] has read of one group.
+type GroupReport struct {
+	Name        string
+	Group       *Group // nil if the group could not be described
+	Description GroupDescription
+	Err         error // it wraps kerr.GroupIDNotFound if the group does not exist
+}
+
+// GroupsAtOnce is how many groups share their requests for offsets. Each of them can have thousands, and a request has a time limit.
+const GroupsAtOnce = 50
+
+// DescribeGroups yields a report for each name, in order. Each step has its own time limit, so ctx needs none. After a step has used
+// that up, the groups that it has not come to get one report with an error, because they would fail in the same way.
+func (a *Admin) DescribeGroups(ctx context.Context, names []string, detail GroupDetail) iter.Seq[GroupReport] {
+	return func(yield func(GroupReport) bool) {
+		rest := names
+		for some := range slices.Chunk(names, GroupsAtOnce) {
+			reports, late := a.describeSomeGroups(ctx, some, detail)
+			for _, r := range reports {
+				if !yield(r) {
+					return
+				}
+			}
+			rest = rest[len(some):]
+			if late != nil && len(rest) > 0 {
+				yield(GroupReport{Name: rest[0], Err: wrapError(late, "cannot describe the last %s, from %s on", FormatCount(len(rest), "group"), rest[0])})
+				return
+			}
+		}
 	}
-	d = GroupDescription{Group: name, State: g.State, ProtocolType: g.ProtocolType, Assignor: g.Assignor,
+}
+
+// describeSomeGroups returns the error of the context of a step that has run out of time.
+func (a *Admin) describeSomeGroups(ctx context.Context, names []string, detail GroupDetail) (reports []GroupReport, late error) {
+	step := func(run func(context.Context)) {
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(a.TimeoutMs)*time.Millisecond)
+		defer cancel()
+		run(ctx)
+		late = cmp.Or(late, ctx.Err())
+	}
+	reports = mapSlice(names, func(name string) GroupReport { return GroupReport{Name: name, Group: &Group{ID: name}} })
+	described := func() (all []*GroupReport) {
+		for i := range reports {
+			if reports[i].Err == nil {
+				all = append(all, &reports[i])
+			}
+		}
+		return all
+	}
+	if detail != OnlyOffsets {
+		step(func(ctx context.Context) {
+			groups, errs := AskEach(names, func(name string) (*Group, error) { return DescribeGroup(ctx, a.AsClient(), name) })
+			for i := range reports {
+				reports[i].setGroup(groups[i], errs[i])
+			}
+		})
+	}
+	if detail != OnlyMembers {
+		step(func(ctx context.Context) {
+			asked := described()
+			lags, _ := ReadLags(ctx, a.AsClient(), LagScope{}, mapSlice(asked, func(r *GroupReport) Group { return *r.Group })...) // the positions have the error
+			for i, r := range asked {
+				r.Err = r.setOffsets(lags[i])
+			}
+		})
+	}
+	if detail == AllDetails {
+		step(func(ctx context.Context) {
+			asked := described()
+			_, errs := AskEach(asked, func(r *GroupReport) (any, error) {
+				a.AddGroupHistory(ctx, &r.Description)
+				a.AddGroupActivity(ctx, &r.Description)
+				return nil, nil
+			})
+			for i, r := range asked {
+				r.Err = errs[i]
+			}
+		})
+	}
+	return reports, late
+}
+
+func (r *GroupReport) setGroup(g *Group, err error) {
+	if err != nil {
+		r.Group, r.Err = nil, err
+		return
+	}
+	d := GroupDescription{Group: g.ID, State: g.State, ProtocolType: g.ProtocolType, Assignor: g.Assignor,
 		Coordinator: brokerText(g.Coordinator), Members: []MemberDescription{}, GroupType: g.Type, coordinatorID: g.Coordinator.NodeID}
 	for _, m := range g.Members {
 		d.Members = append(d.Members, MemberDescription{MemberID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Assigned: m.Assigned,
 			Subscribed: m.Subscribed(), Pattern: m.pattern})
 	}
-	offsets, totals, err := a.GroupOffsets(ctx, g)
-	if err != nil {
-		return d, err
-	}
-	d.Offsets, d.TotalLag, d.LagDetails = offsets, totals.Lag.Value(), totals.Details()
-	if d.State == "Dead" && len(d.Members) == 0 && len(d.Offsets) == 0 {
-		return d, wrapError(kerr.GroupIDNotFound, "cannot describe group %s", name)
-	}
-	return d, nil
+	r.Group, r.Description = g, d
 }
 
-// GroupOffsets returns one entry for each partition that has a committed offset or is assigned to one of g.Members.
-func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, totals LagTotals, err error) {
-	lags, err := ReadLags(ctx, a.AsClient(), LagScope{}, *g)
-	offsets, owners := lags[0], g.Owners()
-	if err := cmp.Or(offsets.Err, wrapError(err, "cannot list the end offsets of the partitions of group %s", g.ID)); err != nil {
-		return nil, totals, err
+// setOffsets adds one entry for each partition that has a committed offset or is assigned to a member.
+func (r *GroupReport) setOffsets(offsets *GroupOffsets) error {
+	g, d := r.Group, &r.Description
+	if err := cmp.Or(offsets.Err, wrapError(offsets.unreachableError(), "cannot list the end offsets of the partitions of group %s", g.ID)); err != nil {
+		return err
 	}
-	all = []GroupOffset{}
+	if g.State == "Dead" && len(g.Members) == 0 && len(offsets.Positions) == 0 {
+		return wrapError(kerr.GroupIDNotFound, "cannot describe group %s", g.ID)
+	}
+	all, owners, totals := []GroupOffset{}, g.Owners(), offsets.Totals()
 	for _, p := range offsets.Positions {
 		o := GroupOffset{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, Start: p.Start, End: p.End, Lag: p.Lag, Metadata: p.Metadata}
 		o.LagSeconds, o.LeaderEpoch = p.LagSeconds, -1
@@ -118,7 +205,17 @@ func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, 
 		}
 		all = append(all, o)
 	}
-	return all, offsets.Totals(), nil
+	d.Offsets, d.TotalLag, d.LagDetails = all, totals.Lag.Value(), totals.Details()
+	return nil
+}
+
+// unreachableError returns one of the errors if no broker has responded for any partition of the group, and nil otherwise.
+func (g *GroupOffsets) unreachableError() error {
+	ends := ListedOffsets{}
+	for _, p := range g.Positions {
+		ends[p.TopicPartition] = ListedOffset{Err: p.Err}
+	}
+	return ends.unreachableError()
 }
 
 func brokerText(b kgo.BrokerMetadata) string {

@@ -1,7 +1,6 @@
 package ops
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -95,27 +94,71 @@ func SetScram(ctx context.Context, client Client, user string, set []ScramUpsert
 			return err
 		}
 	}
-	var requests []*kmsg.AlterUserSCRAMCredentialsRequest
-	for _, m := range remove {
-		requests = append(requests, &kmsg.AlterUserSCRAMCredentialsRequest{
-			Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: user, Mechanism: int8(m)}}})
-	}
+	changes := mapSlice(remove, func(m kadm.ScramMechanism) ScramChange {
+		return ScramChange{User: user, ScramUpsertion: ScramUpsertion{Mechanism: m}, IsDeletion: true}
+	})
 	for _, s := range set {
-		u := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: user, Mechanism: int8(s.Mechanism), Iterations: int32(s.Iterations), Salt: auth.NewScramSalt()}
-		u.SaltedPassword = auth.SaltPassword(auth.ScramHash(s.Mechanism), s.Password, u.Salt, u.Iterations)
-		requests = append(requests, &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{u}})
+		changes = append(changes, ScramChange{User: user, ScramUpsertion: s})
 	}
-	for _, req := range requests {
-		resp, err := request(ctx, client, req)
-		err = wrapError(err, "cannot change user %s", user)
-		for _, r := range resp.Results {
-			err = cmp.Or(err, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
-		}
-		if err != nil {
+	for _, c := range changes {
+		if err := alterScramOnce(ctx, client, []ScramChange{c})[0]; err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// ScramChange sets or deletes the password of a user for one mechanism.
+type ScramChange struct {
+	User string
+	ScramUpsertion
+	IsDeletion bool
+}
+
+// AlterScram makes changes of many users without any check, and returns the error of each. Brokers allow a user only once in a
+// request, so the first request has the first change of each user, and so on.
+func AlterScram(ctx context.Context, client Client, changes []ScramChange) []error {
+	var rounds [][]int // indexes of changes
+	seen := map[string]int{}
+	for i, c := range changes {
+		round := seen[c.User]
+		seen[c.User]++
+		if round == len(rounds) {
+			rounds = append(rounds, nil)
+		}
+		rounds[round] = append(rounds[round], i)
+	}
+	errs := make([]error, len(changes))
+	for _, indexes := range rounds {
+		for n, err := range alterScramOnce(ctx, client, mapSlice(indexes, func(i int) ScramChange { return changes[i] })) {
+			errs[indexes[n]] = err
+		}
+	}
+	return errs
+}
+
+// alterScramOnce sends one request. No user may have two of the changes.
+func alterScramOnce(ctx context.Context, client Client, changes []ScramChange) []error {
+	req := &kmsg.AlterUserSCRAMCredentialsRequest{}
+	for _, c := range changes {
+		if c.IsDeletion {
+			req.Deletions = append(req.Deletions, kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: c.User, Mechanism: int8(c.Mechanism)})
+			continue
+		}
+		u := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: c.User, Mechanism: int8(c.Mechanism), Iterations: int32(c.Iterations), Salt: auth.NewScramSalt()}
+		u.SaltedPassword = auth.SaltPassword(auth.ScramHash(c.Mechanism), c.Password, u.Salt, u.Iterations)
+		req.Upsertions = append(req.Upsertions, u)
+	}
+	found := map[string]error{}
+	resp, err := request(ctx, client, req)
+	for _, r := range resp.Results {
+		found[r.User] = ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change user %s", r.User)
+	}
+	op := "cannot change users"
+	if len(changes) == 1 {
+		op = "cannot change user " + changes[0].User
+	}
+	return errorsOf(changes, func(c ScramChange) string { return c.User }, found, err, op)
 }
 
 // ScramUpsertion is a password to set.

@@ -27,7 +27,7 @@ func ReadGroupHistory(ctx context.Context, coordinator kmsg.Requestor, id string
 	return GroupHistory{Changes: changes}
 }
 
-// AddGroupHistory fills in the history of a group that [Admin.DescribeGroup] has returned.
+// AddGroupHistory fills in the history of a group that [Admin.DescribeGroups] has returned.
 func (a *Admin) AddGroupHistory(ctx context.Context, d *GroupDescription) {
 	d.GroupHistory = ReadGroupHistory(ctx, Timed(AtBroker(a.AsClient(), d.coordinatorID), BrokerTimeout), d.Group)
 }

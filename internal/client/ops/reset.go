@@ -83,20 +83,49 @@ type ResetPlan struct {
 // It fails if an offset of any partition cannot be listed. Otherwise a missing response would look like "all records are
 // older", and the group would skip everything that it has not read.
 func PlanReset(ctx context.Context, client Client, g *Group, r Reset) (*ResetPlan, error) {
-	current := FetchOffsets(ctx, client, *g)[0]
-	if current.Err != nil {
-		return nil, current.Err
-	}
-	if err := r.selectPartitions(ctx, client, current); err != nil {
+	plans, err := PlanResets(ctx, client, []*Group{g}, []Reset{r})
+	if err != nil {
 		return nil, err
 	}
-	// The ends are listed before the time is looked up, so a record that arrives between the two requests is not skipped.
-	starts := ListOffsets(ctx, client, r.Partitions, EarliestOffset)
-	ends := ListOffsets(ctx, client, r.Partitions, LatestOffset)
-	var atTime ListedOffsets
-	if r.Method == ToTime {
-		atTime = ListOffsets(ctx, client, r.Partitions, max(r.Time.UnixMilli(), 0)) // negative timestamps have special meanings
+	return plans[0], nil
+}
+
+// PlanResets is [PlanReset] for several groups, which share its requests. Each group has its reset, and all resets have the same
+// Method and Time.
+func PlanResets(ctx context.Context, client Client, groups []*Group, resets []Reset) (plans []*ResetPlan, _ error) {
+	current, wanted := FetchOffsets(ctx, client, mapSlice(groups, func(g *Group) Group { return *g })...), map[protocol.TopicPartition]bool{}
+	resets = slices.Clone(resets)
+	for i := range resets {
+		if current[i].Err != nil {
+			return nil, current[i].Err
+		}
+		if err := resets[i].selectPartitions(ctx, client, current[i]); err != nil {
+			return nil, err
+		}
+		for _, name := range resets[i].Partitions {
+			wanted[name] = true
+		}
 	}
+	partitions := slices.Collect(maps.Keys(wanted))
+	// The ends are listed before the time is looked up, so a record that arrives between the two requests is not skipped.
+	starts := ListOffsets(ctx, client, partitions, EarliestOffset)
+	ends := ListOffsets(ctx, client, partitions, LatestOffset)
+	var atTime ListedOffsets
+	if len(resets) > 0 && resets[0].Method == ToTime {
+		atTime = ListOffsets(ctx, client, partitions, max(resets[0].Time.UnixMilli(), 0)) // negative timestamps have special meanings
+	}
+	for i := range resets {
+		plan, err := resets[i].plan(groups[i], current[i], starts, ends, atTime)
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, plan)
+	}
+	return plans, nil
+}
+
+// plan computes the plan of one group from the offsets of its partitions. It does no I/O.
+func (r *Reset) plan(g *Group, current *GroupOffsets, starts, ends, atTime ListedOffsets) (*ResetPlan, error) {
 	plan, skipped := &ResetPlan{}, int64(0)
 	var effects []Effect
 	for _, name := range slices.SortedFunc(slices.Values(r.Partitions), compareTopicPartitions) {

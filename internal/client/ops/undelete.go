@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -230,8 +231,28 @@ func (a *Admin) UndeleteRecords(ctx context.Context, in adminapi.RecordsUndelete
 	return plan, wrapCallError(err, "cannot undelete records of topic "+in.Topic)
 }
 
-// PurgeTopic deletes what the cluster keeps of a deleted topic.
-func (a *Admin) PurgeTopic(ctx context.Context, in adminapi.TopicPurge) (adminapi.PurgeResult, error) {
-	result, err := adminapi.PurgeTopic.Call(ctx, a.target, in)
-	return result, wrapCallError(err, "cannot purge topic "+in.Name)
+// PurgeTopics deletes what the cluster keeps of deleted topics, and returns the result and the error of each. The last one waits for the
+// deletion of the objects. If the outcome of a request is unknown, the rest is left out, and there is one further error for all of it.
+func PurgeTopics(ctx context.Context, to kmsg.Requestor, topics []adminapi.DeletedTopic) ([]adminapi.PurgeResult, []error) {
+	results, errs := make([]adminapi.PurgeResult, len(topics)), make([]error, len(topics))
+	last := len(topics) - 1
+	purge := func(i int, t adminapi.DeletedTopic) error {
+		result, err := adminapi.PurgeTopic.Call(ctx, to, adminapi.TopicPurge{ID: t.ID, Name: t.Name, AwaitsObjects: i == last})
+		results[i], errs[i] = result, wrapCallError(err, "cannot purge topic "+t.Name)
+		if OutcomeOf(errs[i]) == Unknown {
+			return errs[i]
+		}
+		return nil // a rejection concerns only this topic
+	}
+	if last < 0 {
+		return nil, nil
+	}
+	begun := Concurrently(topics[:last], purge)
+	if cmp.Or(begun...) != nil {
+		count := len(begun)
+		rest := reject("cannot purge the last "+FormatCount(len(topics)-count, "topic")+", from "+topics[count].Name+" on", "an earlier purge has failed")
+		return results[:count], append(errs[:count], rest)
+	}
+	_ = purge(last, topics[last]) // errs has the error
+	return results, errs
 }

@@ -203,6 +203,7 @@ func (o *Options) GroupedACLs(create bool) ([]Group, error) {
 		}
 	}
 	var groups []Group
+	places := map[string]int{} // in groups, by the text of the pattern
 	for _, pattern := range patterns {
 		operations := named
 		switch {
@@ -226,9 +227,10 @@ func (o *Options) GroupedACLs(create bool) ([]Group, error) {
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(groups, func(g Group) bool { return g.Pattern.String() == pattern.String() })
-		if i < 0 {
+		i, isKnown := places[pattern.String()]
+		if !isKnown {
 			i = len(groups)
+			places[pattern.String()] = i
 			groups = append(groups, Group{Pattern: pattern})
 		}
 		groups[i].Entries = append(groups[i].Entries, entries...)

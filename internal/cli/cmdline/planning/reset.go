@@ -3,6 +3,7 @@ package planning
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
@@ -53,7 +54,7 @@ func (p *ResetOptions) chosenMethod() ops.Reset {
 	case p.Shift != nil:
 		return ops.Reset{Method: ops.ShiftBy, Offset: *p.Shift}
 	case p.File != "":
-		return ops.Reset{Method: ops.ToListed, Offsets: map[protocol.TopicPartition]int64{}}
+		return ops.Reset{Method: ops.ToListed}
 	case p.Current:
 		return ops.Reset{Method: ops.ToCurrent}
 	}
@@ -61,27 +62,36 @@ func (p *ResetOptions) chosenMethod() ops.Reset {
 }
 
 // PlanReset selects the partitions that the flags name, and plans their new offsets.
-func PlanReset(ctx context.Context, a *ops.Admin, g *ops.Group, topics []string, o ResetOptions, stdin io.Reader) (_ *ops.ResetPlan, err error) {
+func PlanReset(ctx context.Context, a *ops.Admin, g *ops.Group, topics []string, o ResetOptions, stdin io.Reader) (*ops.ResetPlan, error) {
+	resets, err := ResetsOf(ctx, a, []string{o.Group}, topics, o, stdin)
+	if err != nil {
+		return nil, err
+	}
+	return ops.PlanReset(ctx, a.AsClient(), g, resets[0])
+}
+
+// ResetsOf returns the reset that the flags describe for each group. It reads a file once for all of them, because it may be a pipe.
+func ResetsOf(ctx context.Context, a *ops.Admin, groups, topics []string, o ResetOptions, stdin io.Reader) (_ []ops.Reset, err error) {
 	reset := o.chosenMethod()
 	// A script that moves a group to the end expects no commit in the other partitions, whose records the group may yet read.
 	reset.OnlyCommitted = o.OnlyCommitted || reset.Method == ops.ToLatest
+	var fromFile []map[string]map[int32]int64
 	switch {
 	case o.File != "":
-		fromFile, err := ReadResetFile(&o, stdin)
-		if err != nil {
-			return nil, err
-		}
-		for topic, partitions := range fromFile {
+		fromFile, err = ReadResetFile(&o, groups, stdin)
+	case len(topics) > 0:
+		reset.Partitions, err = SortedPartitionsOf(ctx, a, topics)
+	}
+	resets := slices.Repeat([]ops.Reset{reset}, len(groups))
+	for i, byTopic := range fromFile {
+		resets[i].Offsets = map[protocol.TopicPartition]int64{}
+		for topic, partitions := range byTopic {
 			for p, offset := range partitions {
-				reset.Offsets[protocol.TopicPartition{Topic: topic, Partition: p}] = offset
+				resets[i].Offsets[protocol.TopicPartition{Topic: topic, Partition: p}] = offset
 			}
 		}
-	case len(topics) > 0:
-		if reset.Partitions, err = SortedPartitionsOf(ctx, a, topics); err != nil {
-			return nil, err
-		}
 	}
-	return ops.PlanReset(ctx, a.AsClient(), g, reset)
+	return resets, err
 }
 
 // SortedPartitionsOf is [PartitionsOf] as a list, which is sorted by topic and partition.

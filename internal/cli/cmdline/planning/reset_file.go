@@ -17,39 +17,50 @@ import (
 
 // ReadResetFile reads a file of new offsets. The file is either the JSON output of a dry run, or Kafka's CSV: lines of
 // topic,partition,offset, with the group as an extra first column if there are several groups. The name - means standard
-// input.
-func ReadResetFile(of *ResetOptions, stdin io.Reader) (map[string]map[int32]int64, error) {
+// input. The result has the offsets of each of the groups, by topic and partition.
+func ReadResetFile(of *ResetOptions, groups []string, stdin io.Reader) (plans []map[string]map[int32]int64, _ error) {
 	content, err := textfile.ReadArgument(of.File, stdin, textfile.MaxListBytes)
 	if err != nil {
 		return nil, &session.Failure{What: "cannot read the plan", Cause: err}
 	}
-	var changes []ops.OffsetChange
+	table := offsetTable{of: of, byGroup: map[string][]ops.OffsetChange{}}
+	for _, group := range groups {
+		table.byGroup[group] = nil
+	}
 	if text := string(content); !strings.HasPrefix(strings.TrimSpace(text), "[") {
-		changes, err = parseOffsetsCSV(text, of)
-	} else if err = cmdline.DecodeJSON(content, &changes); err == nil {
+		err = table.parseCSV(text)
+	} else if err = cmdline.DecodeJSON(content, &table.ofAnyGroup); err == nil {
 		err = requireFields(content, "topic", "partition", "offset")
 	}
-	if err == nil && len(changes) == 0 && !of.MayLackGroup {
-		err = fmt.Errorf("it has no offsets of the group %s", of.Group)
+	for _, group := range groups {
+		plan := table.offsetsOf(group)
+		if err == nil && len(plan) == 0 && !of.MayLackGroup {
+			err = fmt.Errorf("it has no offsets of the group %s", group)
+		}
+		plans = append(plans, plan)
 	}
 	if _, isFailure := errors.AsType[*session.Failure](err); isFailure {
 		return nil, err
 	} else if err != nil {
 		return nil, &session.Failure{What: "cannot read the plan " + of.File, Cause: err}
 	}
+	return plans, nil
+}
+
+func (t *offsetTable) offsetsOf(group string) map[string]map[int32]int64 {
 	plan := map[string]map[int32]int64{}
-	for _, c := range changes {
+	for _, c := range slices.Concat(t.ofAnyGroup, t.byGroup[group]) {
 		if plan[c.Topic] == nil {
 			plan[c.Topic] = map[int32]int64{}
 		}
 		plan[c.Topic][c.Partition] = c.Offset
 	}
-	return plan, nil
+	return plan
 }
 
-// parseOffsetsCSV returns the offsets of one group. It takes the file also as a spreadsheet saves it: with semicolons or tabs, with empty
+// parseCSV adds the rows of a CSV file. It takes the file also as a spreadsheet saves it: with semicolons or tabs, with empty
 // cells and rows, and with a header that names the columns.
-func parseOffsetsCSV(text string, of *ResetOptions) ([]ops.OffsetChange, error) {
+func (t *offsetTable) parseCSV(text string) error {
 	if !strings.Contains(text, "\n") { // Excel for macOS can end lines with CR
 		text = strings.ReplaceAll(text, "\r", "\n")
 	}
@@ -60,17 +71,16 @@ func parseOffsetsCSV(text string, of *ResetOptions) ([]ops.OffsetChange, error) 
 	}
 	lines.Comma = findSeparator(text, hasComments)
 	lines.FieldsPerRecord, lines.TrimLeadingSpace = -1, lines.Comma != '\t' // with tabs, it would drop empty cells
-	table := offsetTable{of: of}
 	for {
 		cells, err := lines.Read()
 		if errors.Is(err, io.EOF) {
-			return table.changes, nil
+			return nil
 		} else if err != nil {
-			return nil, err
+			return err
 		}
-		if err := table.addRow(cells); err != nil {
+		if err := t.addRow(cells); err != nil {
 			line, _ := lines.FieldPos(0)
-			return nil, &session.Failure{What: fmt.Sprintf("cannot read line %d of %s", line, of.File), Why: err.Error()}
+			return &session.Failure{What: fmt.Sprintf("cannot read line %d of %s", line, t.of.File), Why: err.Error()}
 		}
 	}
 }
@@ -86,12 +96,13 @@ func findSeparator(text string, hasComments bool) rune {
 	return ','
 }
 
-// offsetTable collects the offsets of a group from the rows of a CSV file.
+// offsetTable collects the offsets of some groups from a file.
 type offsetTable struct {
-	of        *ResetOptions
-	columns   []string // their names, from the header or else by the width of the first row
-	hasHeader bool
-	changes   []ops.OffsetChange
+	of         *ResetOptions
+	columns    []string // their names, from the header or else by the width of the first row
+	hasHeader  bool
+	byGroup    map[string][]ops.OffsetChange // it has a key for each wanted group
+	ofAnyGroup []ops.OffsetChange            // those that name no group
 }
 
 func (t *offsetTable) addRow(cells []string) error {
@@ -119,8 +130,10 @@ func (t *offsetTable) addRow(cells []string) error {
 		return fmt.Errorf("expected %.200s, but it has %s", strings.Join(t.columns, ","), ops.FormatCount(len(cells), "column"))
 	}
 	cells = append(cells, make([]string, len(t.columns)-len(cells))...)
-	if group >= 0 && cells[group] != t.of.Group { // the id of a group may end with a space
-		return nil
+	if group >= 0 {
+		if _, isWanted := t.byGroup[cells[group]]; !isWanted { // the id of a group may end with a space
+			return nil
+		}
 	}
 	cell := func(name string) string { return strings.TrimSpace(cells[slices.Index(t.columns, name)]) }
 	partition, err1 := strconv.ParseInt(cell("partition"), 10, 32)
@@ -131,7 +144,12 @@ func (t *offsetTable) addRow(cells []string) error {
 	case err1 != nil || err2 != nil || partition < 0 || offset < 0: // a spreadsheet rounds what it writes as 1.5E+09
 		return fmt.Errorf("partition and offset must be non-negative integers in digits, not %.50q and %.50q", cell("partition"), cell("offset"))
 	}
-	t.changes = append(t.changes, ops.OffsetChange{Topic: cell("topic"), Partition: int32(partition), Offset: offset})
+	change := ops.OffsetChange{Topic: cell("topic"), Partition: int32(partition), Offset: offset}
+	if group < 0 {
+		t.ofAnyGroup = append(t.ofAnyGroup, change)
+	} else {
+		t.byGroup[cells[group]] = append(t.byGroup[cells[group]], change)
+	}
 	return nil
 }
 

@@ -7,11 +7,11 @@ import (
 )
 
 func readOffsets(file string) string {
-	offsets, err := ReadResetFile(&ResetOptions{File: "-", Group: "g"}, strings.NewReader(file))
+	offsets, err := ReadResetFile(&ResetOptions{File: "-"}, []string{"g"}, strings.NewReader(file))
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprint(offsets)
+	return fmt.Sprint(offsets[0])
 }
 
 func TestOffsetsAreReadAsSpreadsheetsSaveThem(t *testing.T) {
