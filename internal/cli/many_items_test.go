@@ -162,3 +162,11 @@ func TestManyDeletedTopicsShareTheirRoundTrips(t *testing.T) {
 		t.Errorf("%d topics are purged: %v", len(results), err)
 	}
 }
+
+func TestSettingsOfManyTopicsShareTheirRequests(t *testing.T) {
+	t.Parallel()
+	o := startRecordedBroker(t)
+	o.run(0, append([]string{"topic", "create", "-p", "1", "-c", "retention.ms=123456789"}, numbered("t-%02d")...)...)
+	described := o.runWithFewRequests("DescribeConfigs", "kafka-configs.sh --describe --entity-type topics", "")
+	o.expectTimes(manyItems, "  retention.ms=123456789 ", described)
+}
