@@ -129,10 +129,7 @@ func (a *admin) unusedACLs(ctx context.Context, m kadm.Metadata, adminPort strin
 	if cluster != m.Cluster || i < 0 {
 		return nil, &session.Failure{What: adminPort + " is not the administration port of a running broker of this cluster"}
 	}
-	broker, err := a.Cluster().At(net.JoinHostPort(m.Brokers[i].Host, formatNumber(m.Brokers[i].Port)))
-	if err != nil {
-		return nil, err
-	}
+	broker := a.Cluster().At(net.JoinHostPort(m.Brokers[i].Host, formatNumber(m.Brokers[i].Port)))
 	return adminapi.UnusedACLs.All(ctx, broker, adminapi.None{})
 }
 

@@ -198,12 +198,7 @@ func (p *removePlan) writeTo(w io.Writer) {
 // isResponding reports whether the broker at address responds to requests. A fenced broker may still respond, for example while
 // it starts.
 func (a *admin) isResponding(ctx context.Context, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, ops.BrokerTimeout)
-	defer cancel()
-	broker, err := a.Cluster().At(address)
-	if err == nil {
-		_, err = broker.Request(ctx, ops.APIVersionsRequest())
-	}
+	_, err := ops.Timed(a.Cluster().At(address), ops.BrokerTimeout).Request(ctx, ops.APIVersionsRequest())
 	return err == nil
 }
 

@@ -37,11 +37,7 @@ func (s *Search) AddCluster(ctx context.Context, a *ops.Admin, timeout time.Dura
 			s.Unreached[b.ID] = "it is down"
 			continue
 		}
-		broker, err := a.Cluster().At(b.Address)
-		if err != nil {
-			return err
-		}
-		s.Sources = append(s.Sources, nodeSource(b.ID, ops.Timed(broker, timeout)))
+		s.Sources = append(s.Sources, nodeSource(b.ID, ops.Timed(a.Cluster().At(b.Address), timeout)))
 	}
 	s.QuorumErr = nodes.QuorumErr
 	for _, id := range slices.Concat(nodes.OnlyControllers, nodes.OnlyObservers) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
-	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -25,11 +24,7 @@ func (a *Admin) MayHaveAuditLog(ctx context.Context, brokers []Broker) bool {
 		if !b.Live {
 			continue
 		}
-		var found *facts.Broker
-		broker, err := a.cluster.At(b.Address)
-		if err == nil {
-			found, err = adminapi.SecurityFacts.Call(ctx, broker, adminapi.None{})
-		}
+		found, err := adminapi.SecurityFacts.Call(ctx, a.cluster.At(b.Address), adminapi.None{})
 		if err == nil && found != nil {
 			return found.AuditLog
 		}

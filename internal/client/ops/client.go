@@ -77,7 +77,17 @@ func NewCluster(client Client, timeout time.Duration, connect func(...kgo.Opt) (
 
 // At returns a requestor for the broker at the given address. It bypasses the client's own list of brokers, which comes
 // from a single broker and may lack a broker that has just joined.
-func (c *Cluster) At(address string) (kmsg.Requestor, error) {
+func (c *Cluster) At(address string) kmsg.Requestor {
+	return requestorFunc(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		cl, err := c.clientFor(address)
+		if err != nil {
+			return nil, err
+		}
+		return cl.SeedBrokers()[0].RetriableRequest(ctx, req)
+	})
+}
+
+func (c *Cluster) clientFor(address string) (*kgo.Client, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.direct[address] == nil {
@@ -87,7 +97,7 @@ func (c *Cluster) At(address string) (kmsg.Requestor, error) {
 		}
 		c.direct[address] = cl
 	}
-	return requestorFunc(c.direct[address].SeedBrokers()[0].RetriableRequest), nil
+	return c.direct[address], nil
 }
 
 // Close ends the connections to single brokers. The client that was given to NewCluster stays open.

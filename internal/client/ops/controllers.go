@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"errors"
-	"net"
 	"strconv"
 	"time"
 
@@ -18,7 +17,7 @@ const controllerEndpoints = 2
 // controllerClient is a [Client] for controller listeners (KIP-919). These serve no Metadata, which kgo needs to choose a
 // node, so it sends each request to an address.
 type controllerClient struct {
-	at        func(address string) (kmsg.Requestor, error)
+	at        func(address string) kmsg.Requestor
 	active    string           // the address of the leader or, if there is none, of the controller that has responded
 	addresses map[int32]string // by node id
 }
@@ -38,7 +37,7 @@ func (a *Admin) UseControllers(ctx context.Context, bootstrap []string, timeout 
 		}
 		c := &controllerClient{at: a.cluster.At, active: address, addresses: map[int32]string{}}
 		for _, node := range resp.Brokers {
-			c.addresses[node.NodeID] = net.JoinHostPort(node.Host, strconv.Itoa(int(node.Port)))
+			c.addresses[node.NodeID] = NewBroker(node).Address
 		}
 		if leader, ok := c.addresses[resp.ControllerID]; ok {
 			c.active = leader
@@ -50,15 +49,9 @@ func (a *Admin) UseControllers(ctx context.Context, bootstrap []string, timeout 
 }
 
 func (a *Admin) describeControllers(ctx context.Context, address string, timeout time.Duration) (*kmsg.DescribeClusterResponse, error) {
-	to, err := a.cluster.At(address)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType = controllerEndpoints
-	resp, err := request(ctx, to, req)
+	resp, err := request(ctx, Timed(a.cluster.At(address), timeout), req)
 	if err == nil && resp.ErrorCode == 0 && resp.EndpointType != controllerEndpoints { // a broker that has only v0
 		resp.ErrorCode = kerr.MismatchedEndpointType.Code
 	}
@@ -74,7 +67,7 @@ func (c *controllerClient) Request(ctx context.Context, req kmsg.Request) (kmsg.
 		}
 		return c.RequestBroker(ctx, int32(id), req)
 	}
-	return c.requestAt(ctx, c.active, req)
+	return c.at(c.active).Request(ctx, req)
 }
 
 // RequestSharded implements Client. There is always one shard.
@@ -86,21 +79,13 @@ func (c *controllerClient) RequestSharded(ctx context.Context, req kmsg.Request)
 // RequestBroker implements Client. The id is that of a controller, or -1 for the active one.
 func (c *controllerClient) RequestBroker(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
 	if id < 0 {
-		return c.requestAt(ctx, c.active, req)
+		return c.at(c.active).Request(ctx, req)
 	}
 	address, ok := c.addresses[id]
 	if !ok {
 		return nil, errors.New("node " + strconv.Itoa(int(id)) + " is not a controller, and only it can respond: use --bootstrap-server")
 	}
-	return c.requestAt(ctx, address, req)
-}
-
-func (c *controllerClient) requestAt(ctx context.Context, address string, req kmsg.Request) (kmsg.Response, error) {
-	to, err := c.at(address)
-	if err != nil {
-		return nil, err
-	}
-	return to.Request(ctx, req)
+	return c.at(address).Request(ctx, req)
 }
 
 // nodeOfConfigRequest returns the name of the node that has to handle a request about settings, or "" if any controller

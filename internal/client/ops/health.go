@@ -53,11 +53,7 @@ type directClient struct {
 
 // RequestBroker implements Client.
 func (c directClient) RequestBroker(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
-	broker, err := c.cluster.At(c.state.Broker(id).Address)
-	if err != nil {
-		return nil, err
-	}
-	return broker.Request(ctx, req)
+	return c.cluster.At(c.state.Broker(id).Address).Request(ctx, req)
 }
 
 // Differing returns the brokers whose settings differ from the cluster's.

@@ -71,9 +71,7 @@ func (c *Cluster) listAndProbeBrokers(ctx context.Context, quorum *Quorum) ([]Br
 			return brokersOf(list.Brokers, versions), newest, nil
 		}
 		asked = next
-		if newest, err = c.At(NewBroker(list.Brokers[i]).Address); err != nil {
-			return nil, nil, err
-		}
+		newest = c.At(NewBroker(list.Brokers[i]).Address)
 	}
 }
 
@@ -86,11 +84,7 @@ func (c *Cluster) fetchMetadataVersions(ctx context.Context, brokers []kmsg.Desc
 		return b.IsFenced || known
 	})
 	responses, errs := AskEach(unasked, func(b kmsg.DescribeClusterResponseBroker) (*kmsg.ApiVersionsResponse, error) {
-		broker, err := c.At(NewBroker(b).Address)
-		if err != nil {
-			return nil, err
-		}
-		return APIVersionsRequest().RequestWith(ctx, broker)
+		return APIVersionsRequest().RequestWith(ctx, c.At(NewBroker(b).Address))
 	})
 	for i, b := range unasked {
 		versions[b.NodeID] = -1

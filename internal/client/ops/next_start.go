@@ -38,10 +38,7 @@ func (a *Admin) CheckNextStart(ctx context.Context, s *State, v *RestartVerdict)
 }
 
 func (a *Admin) askBrokerForStartProblems(ctx context.Context, b *Broker) (problems []string, err error) {
-	broker, err := a.Cluster().At(b.Address)
-	if err != nil {
-		return nil, err
-	}
+	broker := a.Cluster().At(b.Address)
 	next, err := adminapi.CheckNextStart.Call(ctx, broker, adminapi.None{})
 	if errors.Is(err, adminapi.ErrNotSupported) {
 		return nil, nil

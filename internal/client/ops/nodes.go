@@ -42,20 +42,14 @@ func (a *Admin) Nodes(ctx context.Context) (*Nodes, error) {
 
 // RemoveVoter removes a node from the metadata quorum.
 func RemoveVoter(ctx context.Context, to kmsg.Requestor, id int32, directory [16]byte) error {
-	resp, err := (&kmsg.RemoveRaftVoterRequest{VoterID: id, VoterDirectoryID: directory}).RequestWith(ctx, to)
-	if err != nil {
-		return wrapError(err, "cannot remove node %d from the metadata quorum", id)
-	}
-	return ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", id)
+	resp, err := request(ctx, to, &kmsg.RemoveRaftVoterRequest{VoterID: id, VoterDirectoryID: directory})
+	return requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", id)
 }
 
 // UnregisterBroker removes a stopped broker. On ZooKeeper, deletions of topics then no longer wait for it.
 func UnregisterBroker(ctx context.Context, to kmsg.Requestor, id int32) error {
-	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, to)
-	if err != nil {
-		return wrapError(err, "cannot unregister broker %d", id)
-	}
-	return ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", id)
+	resp, err := request(ctx, to, &kmsg.UnregisterBrokerRequest{BrokerID: id})
+	return requestError(err, resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", id)
 }
 
 // MoveLogs starts to move replicas of a broker to one of its log directories.

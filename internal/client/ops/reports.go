@@ -66,11 +66,7 @@ func AskLive[T any](c *Cluster, brokers []Broker, ask func(kmsg.Requestor) (T, e
 		if !b.Live {
 			return none, ErrBrokerDown
 		}
-		broker, err := c.At(b.Address)
-		if err != nil {
-			return none, err
-		}
-		return ask(broker)
+		return ask(c.At(b.Address))
 	})
 }
 

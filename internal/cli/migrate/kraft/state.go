@@ -61,10 +61,7 @@ func Read(ctx context.Context, cluster *ops.Cluster, client kmsg.Requestor, supp
 		if !b.Live {
 			continue
 		}
-		broker, err := cluster.At(b.Address)
-		if err != nil {
-			return nil, err
-		}
+		broker := cluster.At(b.Address)
 		resp, err := broker.Request(ctx, ops.APIVersionsRequest())
 		if err != nil {
 			return nil, &ops.Error{Op: fmt.Sprintf("cannot read the features of broker %d", b.ID), Err: err}
