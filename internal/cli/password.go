@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
+
+	"golang.org/x/term"
 
 	"github.com/barnabas-broker/barnabas/internal/base/textfile"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
-	"golang.org/x/term"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // passwordSource is where a password comes from. There is deliberately no flag for the password itself, because every user
@@ -59,7 +60,7 @@ func (p *passwordSource) read(e *env, user string) (password string, made bool, 
 			return "", false, err
 		}
 	}
-	password = strings.TrimSuffix(strings.TrimSuffix(password, "\n"), "\r")
+	password = ops.PasswordIn(password)
 	if password == "" || len(password) > passwordMaxBytes {
 		return "", false, &session.Failure{What: "the password is empty, or longer than 4096 bytes"}
 	}

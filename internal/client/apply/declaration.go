@@ -163,7 +163,7 @@ func (c *Credential) ReadPassword(getenv func(string) string) (auth.Secret, erro
 		data, _ := c.Password.folders.readPassword(c.Password.path())
 		text, source = string(data), cmp.Or(c.Password.secret, "its file")+" cannot be read"
 	}
-	text = strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r")
+	text = ops.PasswordIn(text)
 	if text == "" || len(text) > maxPasswordBytes {
 		return auth.Secret{}, Problem{c.At, fmt.Sprintf("user %s has no password: %s, is empty, or has more than %d bytes", c.User, source, maxPasswordBytes)}
 	}
