@@ -13,6 +13,7 @@ const (
 	Started  Outcome = "started"  // the node has started again, so its earlier connections are closed
 	Upgraded Outcome = "upgraded" // like Started, but the run before has not recorded spans
 	Missing  Outcome = "missing"  // the events from Since to Time are not in the log; Reason says why
+	Rotated  Outcome = "rotated"  // a file without a chain continues the one whose last entry has the time Since
 	Observed Outcome = "observed" // the node has seen the Changes in the metadata
 )
 

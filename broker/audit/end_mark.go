@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
@@ -15,10 +16,13 @@ import (
 // pattern for the audit files does not match, and compares it with the files at each start.
 //
 // The mark has the digest of the active file's first line, and that file's size. It is never synced: an old mark only notices less.
+//
+// The mark also says whether the run has finished its log. A run that is killed loses what it holds in memory, such as counts and the last
+// uses of connections. And if the disk is full until the stop, the entry for the lost events is lost too.
 const (
 	endMarkName   = ".barnabas-audit-end"
-	endMarkFormat = "%32s %20d\n" // of a fixed length, so that it is overwritten in place, also on a full disk
-	endMarkDelay  = time.Second   // how long the mark may lag behind the log
+	endMarkFormat = "%32s %20d %5t\n" // of a fixed length, so that it is overwritten in place, also on a full disk
+	endMarkDelay  = time.Second       // how long the mark may lag behind the log
 
 	// unauditedDigest stands for the digest after a run without an audit log.
 	unauditedDigest = "unaudited"
@@ -26,8 +30,9 @@ const (
 
 // The reasons of entries with the outcome Missing.
 const (
-	reasonUnaudited = "the node had no audit log"
-	reasonLostEnd   = "its log has lost its end, for example to an older copy or a power failure"
+	reasonUnaudited  = "the node had no audit log"
+	reasonUnfinished = "the node has stopped before it had written all entries"
+	reasonLostEnd    = "its log has lost its end, for example to an older copy or a power failure"
 )
 
 // NoteUnauditedRun makes the next [Open] record that the node has run without an audit log. It is for dedicated controllers, which
@@ -40,7 +45,7 @@ func NoteUnauditedRun(dirs []string) error {
 	if _, err := os.Stat(path); err != nil {
 		return nil // there is no earlier log, so the search will say when the log begins
 	}
-	return os.WriteFile(path, fmt.Appendf(nil, endMarkFormat, unauditedDigest, 0), 0o600)
+	return os.WriteFile(path, fmt.Appendf(nil, endMarkFormat, unauditedDigest, 0, true), 0o600)
 }
 
 // logEnd is what a start finds at the end of the audit files.
@@ -62,24 +67,22 @@ func inspectEnd(path string, dirs []string) (end logEnd) {
 	}
 	end.hasEntries = true
 	newest := files[len(files)-1]
-	_ = newest.visit(max(0, newest.info.Size()-blockBytes), func(l fileLine) bool { // without a time, the gap only begins earlier
-		if at, ok := timeOf(l.text); ok {
-			end.lastEntry = at
-		}
-		return true
-	})
+	_, end.lastEntry = newest.lastEntry(newest.info.Size())
 	if len(dirs) == 0 {
 		return end
 	}
 	text, _ := os.ReadFile(newestFile(dirs, endMarkName))
 	var mark adminapi.AuditCursor
-	if _, err := fmt.Sscan(string(text), &mark.FirstLine, &mark.Offset); err != nil {
+	var isFinished bool
+	if _, err := fmt.Sscan(string(text), &mark.FirstLine, &mark.Offset, &isFinished); err != nil {
 		return end // the node has written no mark yet, or a power failure has damaged it
 	}
 	if mark.FirstLine == unauditedDigest {
 		end.lossReason = reasonUnaudited
 	} else if at := findFile(files, &mark); at < 0 || files[at].info.Size() < mark.Offset {
 		end.lossReason = reasonLostEnd
+	} else if !isFinished {
+		end.lossReason = reasonUnfinished
 	}
 	return end
 }
@@ -90,6 +93,8 @@ type markedFile struct {
 	Sink
 	path string
 	mark *os.File
+
+	hasFailed atomic.Bool // the last line could not be written, or the file could not be closed
 
 	saving sync.Mutex // serializes saveMark
 
@@ -108,12 +113,17 @@ func withEndMark(sink Sink, path string, dirs []string, logger *slog.Logger) Sin
 		logger.Warn("cannot note where the audit log ends; a search would not notice an older copy in its place", "err", err)
 		return sink
 	}
-	return &markedFile{Sink: sink, path: path, mark: mark}
+	m := &markedFile{Sink: sink, path: path, mark: mark}
+	m.saveMark() // the mark may still say that the log is finished
+	return m
 }
 
 // Write implements Sink.
 func (m *markedFile) Write(line []byte, done func(error)) {
-	m.Sink.Write(line, done)
+	m.Sink.Write(line, func(err error) {
+		m.hasFailed.Store(err != nil)
+		done(err)
+	})
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.timer == nil && !m.isClosed {
@@ -130,6 +140,7 @@ func (m *markedFile) saveMark() {
 		m.timer.Stop()
 		m.timer = nil
 	}
+	isFinished := m.isClosed && !m.hasFailed.Load()
 	m.mu.Unlock()
 	active, err := os.Open(m.path)
 	if err != nil {
@@ -138,7 +149,7 @@ func (m *markedFile) saveMark() {
 	defer active.Close() //nolint:errcheck // read only
 	if info, err := active.Stat(); err == nil && info.Size() > 0 {
 		if first := (logFile{active: active}).firstLine(); first != nil {
-			_, _ = m.mark.WriteAt(fmt.Appendf(nil, endMarkFormat, digestOf(first), info.Size()), 0)
+			_, _ = m.mark.WriteAt(fmt.Appendf(nil, endMarkFormat, digestOf(first), info.Size(), isFinished), 0)
 		}
 	}
 }
@@ -146,6 +157,9 @@ func (m *markedFile) saveMark() {
 // Close implements Sink.
 func (m *markedFile) Close() error {
 	err := m.Sink.Close()
+	if err != nil {
+		m.hasFailed.Store(true)
+	}
 	m.mu.Lock()
 	m.isClosed = true
 	m.mu.Unlock()

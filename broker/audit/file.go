@@ -16,6 +16,7 @@ import (
 type File struct {
 	// Constant once the file is open.
 	path        string
+	node        int32
 	keys        *chainKeys // nil if the lines form no chain
 	rotateBytes int64      // the size that the file does not exceed, unless it has only one line; 0: no rotation
 	infix       string     // in the names of rotated files
@@ -130,11 +131,18 @@ func (s *File) prepareLocked(size int64) error {
 	if err := s.closeFileLocked(); err != nil {
 		return err
 	}
+	var note []byte
+	if s.keys == nil {
+		note = rotationNote(s.path, s.size, s.node)
+	}
 	if err := renameToRotated(s.path, s.infix); err != nil {
 		return err
 	}
 	s.onRotated()
-	return s.open()
+	if err := s.open(); err != nil || note == nil {
+		return err
+	}
+	return s.writeLocked(note)
 }
 
 // endTornLineLocked gives a torn line its line end. In a chain it removes the line, which would count as added.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
@@ -51,7 +52,7 @@ func Open(ctx context.Context, c config.Audit, node int32, dirs []string, store 
 	end := inspectEnd(c.LogFile, dirs)
 	var sink Sink
 	if ring == nil {
-		sink, err = openPlainFile(c, logger)
+		sink, err = openPlainFile(c, node, logger)
 	} else {
 		chain, err := openChainedFile(ctx, &File{path: c.LogFile}, newChainKeys(ring, node), c.MaxBytes, storedHead{store, metadata.AuditHeadKey(node)}, logger)
 		if err != nil {
@@ -63,7 +64,6 @@ func Open(ctx context.Context, c config.Audit, node int32, dirs []string, store 
 		chain.start()
 		sink = chain
 	}
-	sink = withEndMark(sink, c.LogFile, dirs, logger)
 	if end.lossReason != "" {
 		logger.Warn("entries are missing at the end of the audit log", "file", c.LogFile, "reason", end.lossReason)
 		loss := Event{Time: time.Now(), Node: node, Kind: Coverage, Outcome: Missing, Reason: end.lossReason}
@@ -71,17 +71,49 @@ func Open(ctx context.Context, c config.Audit, node int32, dirs []string, store 
 			loss.Since = end.lastEntry.Add(-defaultEvery) // a lost count may have had events from before the last entry
 		}
 		line, _ := json.Marshal(&loss) // no field can fail
-		sink.Write(line, func(failed error) {
-			if failed != nil {
-				logger.Error("cannot write an audit event", "kind", string(Coverage), "err", failed)
-			}
-		})
+		sink = &afterLoss{Sink: sink, loss: line}
 	}
-	return sink, err
+	return withEndMark(sink, c.LogFile, dirs, logger), err
 }
 
-func openPlainFile(c config.Audit, logger *slog.Logger) (*File, error) {
-	f := &File{path: c.LogFile}
+// afterLoss is a file that takes no line before it has the entry for a loss. The disk may still be full at the start. If that entry were
+// dropped, the log would go on as if nothing was missing.
+type afterLoss struct {
+	Sink // calls done before Write returns
+
+	mu   sync.Mutex
+	loss []byte // nil once it is written
+}
+
+func (a *afterLoss) writeLoss() (err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.loss != nil {
+		a.Sink.Write(a.loss, func(failed error) { err = failed })
+	}
+	if err == nil {
+		a.loss = nil
+	}
+	return err
+}
+
+// Write implements Sink.
+func (a *afterLoss) Write(line []byte, done func(error)) {
+	if err := a.writeLoss(); err != nil {
+		done(err)
+		return
+	}
+	a.Sink.Write(line, done)
+}
+
+// Close implements Sink. A run whose start has failed may have written no line, and must not forget the loss.
+func (a *afterLoss) Close() error {
+	err := a.writeLoss()
+	return errors.Join(err, a.Sink.Close())
+}
+
+func openPlainFile(c config.Audit, node int32, logger *slog.Logger) (*File, error) {
+	f := &File{path: c.LogFile, node: node}
 	if c.MaxBytes > 0 {
 		f.rotateBytes, f.infix = fileBytesFor(c.MaxBytes), plainInfix
 		f.onRotated = func() {

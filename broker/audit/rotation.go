@@ -50,6 +50,17 @@ func listRotated(prefix string) (files []rotatedFile, err error) {
 	return files, err
 }
 
+// ActiveFileOf returns the path of the active file that a rotated file belongs to, or "" if path is not that of a rotated file.
+func ActiveFileOf(path string) string {
+	rest := strings.TrimRight(path, "0123456789")
+	for _, infix := range []string{plainInfix, chainInfix} {
+		if active, ok := strings.CutSuffix(rest, infix); ok && len(path)-len(rest) == numberDigits {
+			return active
+		}
+	}
+	return ""
+}
+
 // renameToRotated gives the active file the next number.
 func renameToRotated(path, infix string) error {
 	files, err := listRotated(path + infix)

@@ -49,7 +49,7 @@ func Scan(ctx context.Context, path string, req adminapi.AuditScan) (page admina
 	}
 	at, offset := 0, int64(0)
 	if req.From == nil {
-		page.Oldest = oldestLine(files)
+		page.Oldest, page.Holes = oldestLine(files), holesBetween(files)
 	} else {
 		at, offset = findFile(files, req.From), req.From.Offset
 	}
@@ -203,8 +203,9 @@ func (f logFile) isOutside(req *adminapi.AuditScan) bool {
 
 // scan adds the lines from an offset on to an empty page, until that is full.
 func (f logFile) scan(ctx context.Context, offset int64, req *adminapi.AuditScan, page *adminapi.AuditPage) (isAtEnd bool, err error) {
-	selects := NewSelector(req)
+	selects, hasDamage := NewSelector(req), false
 	add := func(line []byte) {
+		hasDamage = hasDamage || isDamaged(line)
 		if selects(line) {
 			page.Lines = append(append(page.Lines, line...), '\n')
 		}
@@ -242,7 +243,12 @@ func (f logFile) scan(ctx context.Context, offset int64, req *adminapi.AuditScan
 				return err
 			}
 		}
-		return nil
+		if !hasDamage {
+			return nil
+		}
+		holes, err := f.damagedHoles(file, offset, offset+page.ScannedBytes)
+		page.Holes = append(page.Holes, holes...)
+		return err
 	})
 	return isAtEnd, errors.Join(err, ctx.Err())
 }

@@ -128,7 +128,7 @@ func (p prefilter) candidates(block []byte) iter.Seq[[]byte] {
 		for start := 0; start < len(block); {
 			end := start + bytes.IndexByte(block[start:], '\n')
 			line, isFound := block[start:end], next <= end
-			if (isFound || !bytes.HasPrefix(line, []byte(entryStart))) && !yield(line) {
+			if (isFound || !bytes.HasPrefix(line, []byte(entryStart)) || isDamaged(line)) && !yield(line) {
 				return
 			}
 			start = end + 1

@@ -47,8 +47,16 @@ type AuditPage struct {
 	Lines        []byte       `json:"lines"`               // each with its line end
 	IsUnchained  bool         `json:"unchained,omitempty"` // the file was written without a key
 	Oldest       *AuditOldest `json:"oldest,omitempty"`    // only in the first page, and only if the log has an entry
+	Holes        []AuditHole  `json:"holes,omitempty"`     // of these lines; the first page also has those between the files
 	Next         *AuditCursor `json:"next,omitempty"`      // nil in the last page
 	ScannedBytes int64        `json:"scannedBytes"`        // how much of the file was read for this page
+}
+
+// AuditHole is a time whose entries the files of an audit log may have lost.
+type AuditHole struct {
+	From      time.Time `json:"from,omitzero"` // zero if no entry precedes it
+	To        time.Time `json:"to"`
+	IsDamaged bool      `json:"damaged,omitempty"` // lines are damaged; otherwise a file does not continue the one before it
 }
 
 // AuditOldest describes the oldest entry of an audit log.

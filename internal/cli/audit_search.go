@@ -48,7 +48,7 @@ line.`,
 			f.String(&s.Principal, "principal", 0, "PRINCIPAL", "such as User:alice: what it did, its failed logins, and changes to it and its ACLs")
 			f.String(&s.Topic, "topic", 0, "TOPIC", "reads, writes, denials and changes of this topic, and of the ACLs that apply to it")
 			f.Bool(&s.isSummary, "summary", 0, "show who has read or written --topic, with the first and the last time")
-			f.String(&s.Peer, "peer", 0, "ADDRESS", "the client's IP address, as the entries have it")
+			f.String(&s.Peer, "peer", 0, "ADDRESS", "the client's IP address")
 			f.String(&s.Token, "token", 0, "ID", "what was done with this delegation token, or to it")
 			f.String(&s.Serial, "serial", 0, "HEX", "the serial number of the client's certificate")
 			f.Bool(&s.OldPassword, "old-password", 0, "logins with a password that --keep-old has kept")
@@ -75,6 +75,9 @@ func addChoiceFlag[T ~string](f *cmdline.FlagSet, p *T, name string, choices ...
 }
 
 func (s *auditSearch) run(e *env, paths []string) error {
+	if err := s.Normalize(); err != nil {
+		return cmdline.Usagef("%v", err)
+	}
 	switch {
 	case s.isSummary && (s.Topic == "" || s.Kind != "" || s.Outcome != ""):
 		return cmdline.Usagef("--summary needs --topic, and takes neither --kind nor --outcome")
@@ -97,6 +100,9 @@ func (s *auditSearch) run(e *env, paths []string) error {
 
 func (s *auditSearch) searchFiles(e *env, paths []string) error {
 	for _, name := range paths {
+		if active := audit.ActiveFileOf(name); active != "" && slices.Contains(paths, active) {
+			continue // a pattern of the shell has named both, and it is read with the active file
+		}
 		info, err := os.Stat(name)
 		if err != nil {
 			return err
@@ -191,7 +197,11 @@ func (s *auditSearch) printSummary(e *env) (auditsearch.Result, error) {
 	}
 	t := newTable("PRINCIPAL", "OPERATION", "FIRST", "LAST")
 	for _, u := range uses {
-		t.addRow(u.Principal, u.Operation, formatTimestamp(u.First.UnixMilli()), formatTimestamp(u.Last.UnixMilli()))
+		last := formatTimestamp(u.Last.UnixMilli())
+		if u.MayBeLater {
+			last += " or later"
+		}
+		t.addRow(u.Principal, u.Operation, formatTimestamp(u.First.UnixMilli()), last)
 	}
 	return result, e.printText(t.writeTo)
 }

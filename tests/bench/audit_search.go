@@ -136,7 +136,7 @@ func runAndCountLines(cmd *exec.Cmd) (c commandCost, err error) {
 	return c, errors.Join(err, copyErr)
 }
 
-// writeAuditHistory writes the rotated files of a node, and returns their paths. The entries look like those of a chain, but their MACs
+// writeAuditHistory writes the files of a node, and returns their paths. The entries look like those of a chain, but their MACs
 // are random. 200 services log in and use 100 topics. One request in 50 is denied.
 func writeAuditHistory(path string, node int32, size int64) (files []string, _ error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -164,6 +164,9 @@ func writeAuditHistory(path string, node int32, size int64) (files []string, _ e
 		}
 		if len(text) >= fileBytes || pos >= size {
 			name := fmt.Sprintf("%s.%010d", path, len(files)+1)
+			if pos >= size { // the node continues the last file; a search would report a hole before a new one
+				name = path
+			}
 			if err := errors.Join(os.WriteFile(name, text, 0o600), os.Chtimes(name, e.Time, e.Time)); err != nil {
 				return nil, err
 			}

@@ -73,6 +73,22 @@ func (v *evidence) note(f *Filter, e *Entry) {
 	}
 }
 
+// noteHoles notes the holes of a page. hasUnreadable says whether some of its lines could not be parsed. The node does not parse them, so it
+// can miss damage in the middle of a line.
+func (v *evidence) noteHoles(holes []adminapi.AuditHole, hasUnreadable bool) {
+	const damaged = "its log has lines that are not entries"
+	for _, h := range holes {
+		g := Gap{From: h.From, To: h.To, Reason: "one of its files does not continue the one before"}
+		if h.IsDamaged {
+			g.Reason, hasUnreadable = damaged, false
+		}
+		v.missing = append(v.missing, g)
+	}
+	if whole := (Gap{Reason: damaged}); hasUnreadable && !slices.Contains(v.missing, whole) {
+		v.missing = append(v.missing, whole)
+	}
+}
+
 func (v *evidence) noteChange(f *Filter, at time.Time, c audit.Change) {
 	if c.Resource == "Topic:"+f.Topic {
 		before, after, _ := strings.Cut(c.What, audit.StateSeparator)
@@ -143,10 +159,10 @@ func (s *Search) gapsOfLog(r *reader, left, removed []time.Time) []Gap {
 	}
 	gaps := r.missing
 	switch {
+	case r.oldest == nil:
+		return append(gaps, Gap{Reason: "its log has no entries"})
 	case r.isFile() && s.Since.IsZero(): // the question is what the file has
 		return gaps
-	case r.oldest == nil:
-		return append(gaps, Gap{Reason: "its log is empty"})
 	case r.oldest.IsFounding:
 		const otherDisk = "it had other data directories"
 		if left = slices.DeleteFunc(slices.Clone(left), r.oldest.Time.Before); len(left) > 0 {

@@ -163,6 +163,8 @@ func (r *reader) holdEarlierSpans(ctx context.Context, unwritten []*Entry) error
 		switch {
 		case e.Outcome == audit.Ended && e.Until.Before(f.Since):
 			delete(open, keyOf(e, e.Since))
+		case e.Outcome == audit.Ended && e.Since.Before(f.Since) && open[keyOf(e, e.Since)] == nil && f.matchesSpanOf(e.Event):
+			open[keyOf(e, e.Since)] = e // the first entry was lost before the period, so no gap would tell of this connection
 		case e.Outcome == audit.Ended, !e.Time.Before(f.Since):
 		case isStart(e):
 			maps.DeleteFunc(open, func(key spanKey, _ *Entry) bool { return key.node == e.Node })
@@ -190,10 +192,12 @@ func (r *reader) scan(ctx context.Context, req adminapi.AuditScan, visit func(*E
 		if req.From == nil {
 			r.oldest = page.Oldest
 		}
+		hasUnreadable := false
 		for line := range bytes.Lines(page.Lines) {
 			e := parse(line)
 			if e == nil {
 				r.unreadable++
+				hasUnreadable = hasUnreadable || len(bytes.TrimSpace(line)) > 0
 				continue
 			}
 			if page.IsUnchained {
@@ -204,6 +208,7 @@ func (r *reader) scan(ctx context.Context, req adminapi.AuditScan, visit func(*E
 		r.bytesLeft.Store(max(0, r.bytesLeft.Load()-page.ScannedBytes)) // the log may have grown since the estimate
 		var due []*Entry
 		if isMain {
+			r.noteHoles(page.Holes, hasUnreadable)
 			due = r.takeDue()
 		}
 		if len(due) > 0 || len(r.batches) == 0 { // an empty batch only shows progress, so it must not make this reader wait for the others
@@ -250,4 +255,13 @@ func (r *reader) send(ctx context.Context, entries []*Entry) {
 	case r.batches <- batch{entries}:
 	case <-ctx.Done():
 	}
+}
+
+// matchesSpanOf reports whether the first entry of a span is known to match, given the second one.
+func (f *Filter) matchesSpanOf(end audit.Event) bool {
+	end.Outcome = "" // that of a login is not known
+	if end.Kind == audit.Access {
+		end.Outcome = audit.Allowed
+	}
+	return f.matches(&end)
 }
