@@ -5,6 +5,7 @@ package textfile
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -108,7 +109,7 @@ func (r *streamReader) Read(p []byte) (int, error) {
 	if r.text == nil {
 		head, err := peekHead(r.source)
 		r.text = r.source
-		if err == io.EOF { // a terminal reports its end only once
+		if errors.Is(err, io.EOF) { // a terminal reports its end only once
 			r.text = bytes.NewReader(head)
 		} else if err != nil {
 			return 0, err

@@ -13,7 +13,8 @@ import (
 
 func planSetting(t *testing.T, client ops.Client, topic string, change ops.ConfigChange) *ops.SettingsPlan {
 	t.Helper()
-	plan, err := ops.PlanSettings(t.Context(), client, []ops.ConfigEdit{{Kind: kmsg.ConfigResourceTypeTopic, Name: topic, Changes: []ops.ConfigChange{change}}}, false)
+	edit := ops.ConfigEdit{Kind: kmsg.ConfigResourceTypeTopic, Name: topic, Changes: []ops.ConfigChange{change}}
+	plan, err := ops.PlanSettings(t.Context(), client, []ops.ConfigEdit{edit}, false)
 	if err != nil {
 		t.Fatal(err)
 	}
