@@ -219,6 +219,7 @@ func TestQueuedSyncsShareOneFrame(t *testing.T) {
 		m, logs := openPartitions(t, disk, 5, nil)
 		defer kill(m)
 		appendDurably(t, logs[0])
+		synctest.Wait() // the round that has just ended would otherwise go on with the first queued log
 		before := disk.journalSyncs.Load()
 		results := make(chan error, len(logs))
 		for _, l := range logs {
