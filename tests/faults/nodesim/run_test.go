@@ -136,8 +136,8 @@ var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from
 	"damage: flipped bits in headers", "damage: short segments", "damage: zeroed blocks", "damage: records replayed",
 	"repairs: accepted losses", "repairs: merges", "repairs: processed records given up", "repairs: rehearsals", "repairs: restores"}
 
-// sumUp logs what the histories have done, and returns its counts.
-func sumUp(t *testing.T, results []result) map[string]int {
+// sumUp logs what the histories have done.
+func sumUp(t *testing.T, results []result) {
 	var simulated, cpuTime time.Duration
 	counts := map[string]int{}
 	for _, r := range results {
@@ -150,7 +150,6 @@ func sumUp(t *testing.T, results []result) map[string]int {
 	for _, what := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%8d %s", counts[what], what)
 	}
-	return counts
 }
 
 // TestSample runs the same seeds each time. Each change of the program gives them other histories.
@@ -159,13 +158,23 @@ func TestSample(t *testing.T) {
 	s := newSimulation(t, map[string]string{})
 	results := s.runAll(t, 1, histories)
 	s.checkReplay(t, 1, results[:replays])
-	counts := sumUp(t, slices.Concat(results, s.runAll(t, firstRepairSeed, repairs), s.runAll(t, firstBlackoutSeed, blackouts),
-		s.runAll(t, firstDamageSeed, damages)))
-	for _, what := range reached {
-		if counts[what] <= 0 {
-			t.Errorf("no history has %s", what)
-		}
+	results = slices.Concat(results, s.runAll(t, firstRepairSeed, repairs), s.runAll(t, firstBlackoutSeed, blackouts), s.runAll(t, firstDamageSeed, damages))
+	// Some events are so rare that a change of the program can take them out of the sample by chance. Further histories then follow.
+	const step, lastSeed = 6, 4 * histories
+	for seed := uint64(1 + histories); seed < lastSeed && len(unreached(results)) > 0 && !t.Failed(); seed += step {
+		results = append(results, s.runAll(t, seed, step)...)
 	}
+	sumUp(t, results)
+	for _, what := range unreached(results) {
+		t.Errorf("no history has %s", what)
+	}
+}
+
+// unreached returns the entries of reached that none of the histories has.
+func unreached(results []result) []string {
+	return slices.DeleteFunc(slices.Clone(reached), func(what string) bool {
+		return slices.ContainsFunc(results, func(r result) bool { return r.Counts[what] > 0 })
+	})
 }
 
 // TestReplay prints the history of -seed.
