@@ -215,7 +215,7 @@ func (f logFile) scan(ctx context.Context, offset int64, req *adminapi.AuditScan
 		buffer := make([]byte, blockBytes)
 		for !isAtEnd && len(page.Lines) < adminapi.PageBytes && page.ScannedBytes < pageScanBytes {
 			n, err := file.ReadAt(buffer, offset+page.ScannedBytes)
-			if err != nil && err != io.EOF {
+			if err != nil && !errors.Is(err, io.EOF) {
 				return err
 			}
 			if page.ScannedBytes == 0 {
