@@ -125,7 +125,11 @@ func produceCommand() *command {
 				err = &session.Failure{What: "cannot print the offsets", Cause: <-printErr}
 			}
 			if err == nil && !quiet && e.output != "json" {
-				_, err = fmt.Fprintf(e.Stdout, "wrote %s to %s\n", ops.FormatCount(n, "record"), o.Topic)
+				verb := "wrote"
+				if o.Acks == "0" { // the broker does not say if it rejects them
+					verb = "sent"
+				}
+				_, err = fmt.Fprintf(e.Stdout, "%s %s to %s\n", verb, ops.FormatCount(n, "record"), o.Topic)
 			}
 			return err
 		},

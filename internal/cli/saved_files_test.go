@@ -54,6 +54,13 @@ func TestProduceReadsLinesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
+func TestProduceWithoutAcknowledgementsClaimsNoWrite(t *testing.T) {
+	t.Parallel()
+	o := oneBroker(t)
+	o.expect("wrote 1 record to t", o.run(0, "produce", "t", "a"))
+	o.expect("sent 1 record to t", o.run(0, "produce", "t", "--acks", "0", "b"))
+}
+
 func TestFileWithABadLineWritesNothing(t *testing.T) {
 	t.Parallel()
 	parent := withOrderSchema(t)
