@@ -50,7 +50,8 @@ func TestProduceWithoutPermissionAwaitsNoProof(t *testing.T) {
 
 	for user, want := range map[string]int{"writer": 1, "stranger": 0} {
 		session := &network.Session{Principal: auth.Principal{Type: "User", Name: user}}
-		p := &produce{h: h, c: &Connection{h: h}, r: &network.Request{Key: protocol.KeyProduce, Version: 9, Session: session}}
+		r := &network.Request{API: &network.API{Name: "Produce"}, Key: protocol.KeyProduce, Version: 9, Session: session}
+		p := &produce{h: h, c: &Connection{h: h}, r: r}
 		p.req.Topics = []protocol.ProduceTopic{{Name: []byte("t"), Partitions: []protocol.ProducePartition{{}}}}
 		if got := len(p.partitionsWithoutProof()); got != want {
 			t.Errorf("the request of %s waits for %d partitions, want %d", user, got, want)
