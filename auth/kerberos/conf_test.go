@@ -112,6 +112,7 @@ func TestConfReadsTheWholeFormat(t *testing.T) {
 func TestConfErrorsNameTheCause(t *testing.T) {
 	for text, want := range map[string]string{
 		"[a]\nb c\n":                "krb5.conf:2: expected",
+		"# a\r[b]\rc = d\r":         "CR alone",
 		"[a]\n}\n":                  "krb5.conf:2: the brace",
 		"[a]\nb = {\n[c]\n":         "krb5.conf:3: a closing",
 		"includedir $DIR/missing\n": "krb5.conf:1: ",

@@ -101,6 +101,9 @@ func (r *profileReader) readFile(path string, depth int) error {
 	if err != nil {
 		return err
 	}
+	if text := strings.TrimSpace(string(data)); strings.Contains(text, "\r") && !strings.Contains(text, "\n") {
+		return fmt.Errorf("%s: its lines end with CR alone; save it with LF", path) // it would be one line, often a comment
+	}
 	file := profileFile{profileReader: r, depth: depth}
 	for i, line := range strings.Split(string(data), "\n") {
 		if err := file.readLine(strings.TrimSpace(line)); err != nil {

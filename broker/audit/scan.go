@@ -31,6 +31,8 @@ const timeSlack = 5 * time.Minute
 // ErrRotatedAway means that the file in which a search had paused has been deleted.
 var ErrRotatedAway = errors.New("the node has deleted its oldest audit files during the search")
 
+var errCRAlone = errors.New("its lines end with CR alone; save it with LF")
+
 // Scan returns the next page of the lines that a request selects, from the audit file at path and its rotated files. It parses no JSON
 // and keeps no state. A node may write and rotate the files at the same time.
 func Scan(ctx context.Context, path string, req adminapi.AuditScan) (page adminapi.AuditPage, err error) {
@@ -230,6 +232,9 @@ func (f logFile) scan(ctx context.Context, offset int64, req *adminapi.AuditScan
 				continue
 			}
 			// The file ends here, or the next line is longer than the buffer, or it has no line end.
+			if bytes.Contains(buffer[:n], []byte("}\r{")) {
+				return errCRAlone
+			}
 			isAtEnd = true
 			err = visitFrom(file, offset+page.ScannedBytes, func(l fileLine) bool {
 				// A line without its end is being written, or was cut off. But the last line of a copy may just lack the line end.

@@ -60,6 +60,17 @@ func TestScanFollowsARotationBetweenPages(t *testing.T) {
 	}
 }
 
+// Such a file looks like one line that is still being written.
+func TestScanRejectsLinesThatEndWithCR(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.jsonl")
+	if err := os.WriteFile(path, bytes.Repeat([]byte(`{"time":"2027-01-08T17:23:15.412Z","kind":"access"}`+"\r"), 2), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Scan(t.Context(), path, adminapi.AuditScan{}); !errors.Is(err, errCRAlone) {
+		t.Errorf("the scan has ended with %v", err)
+	}
+}
+
 // The texts are short and have few letters, so that they occur at the ends of lines and of blocks.
 func TestScanSelectsWhatTheSelectorDoes(t *testing.T) {
 	seed := rand.Uint64()
