@@ -1,5 +1,5 @@
 // Command sizing measures what one broker of a cluster of three needs for each partition replica, group, offset, member and
-// connection. docs/guides/production.md has the figures. It measures no time, so the machine need not be quiet.
+// connection. docs/reference/performance.md has the figures. It measures no time, so the machine need not be quiet.
 //
 // It adds one kind of load after the other, and reads the broker's live memory after each: the heap that survives a garbage
 // collection, and the stacks of its goroutines.

@@ -28,7 +28,7 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
-var measuresCapacity = flag.Bool("capacity", false, "run TestCapacity and TestHeapOfOneItem, which give the table in docs/reference/memory.md")
+var measuresCapacity = flag.Bool("capacity", false, "run TestCapacity, whose figures are in docs/reference/performance.md, and TestHeapOfOneItem")
 
 // stateKind is one kind of lasting state. Counts are in items.
 type stateKind struct {
