@@ -50,7 +50,7 @@ type ManagerOptions struct {
 	Overdue time.Duration
 	// DelayWindow is the time that [DiskProgress.Delay] covers. It is required with Overdue.
 	DelayWindow time.Duration
-	// MaxOpenSegments limits the open segments across all logs. The default is half the descriptor limit, at most 8192.
+	// MaxOpenSegments limits the open segments across all logs. The default is that of openSegmentLimit.
 	MaxOpenSegments int
 	// Memory is the node's memory; by default a budget of its own.
 	Memory *mempool.Budget
@@ -98,15 +98,15 @@ func (o *ManagerOptions) setDefaults() {
 			*d.v = d.d
 		}
 	}
-	if o.MaxOpenSegments <= 0 {
-		o.MaxOpenSegments = 512
-		if limit, _, err := platform.OpenFileLimit(); err == nil {
-			o.MaxOpenSegments = int(min(limit/2, 8192))
-		}
-	}
-	o.MaxOpenSegments = max(o.MaxOpenSegments, 1)
 	if o.Memory == nil {
 		o.Memory = mempool.New(0)
+	}
+	if o.MaxOpenSegments <= 0 {
+		descriptors, _, err := platform.OpenFileLimit()
+		if err != nil {
+			descriptors = assumedOpenFileLimit
+		}
+		o.MaxOpenSegments = openSegmentLimit(descriptors, o.Memory.LimitBytes())
 	}
 	o.FS = env.OrOS(o.FS)
 	if o.BootID == "" {

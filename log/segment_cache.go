@@ -4,6 +4,23 @@ import (
 	"sync"
 )
 
+const (
+	maxOpenSegments = 8192
+	// memoryPerOpenSegment is how much of the node's memory limit allows one open segment. With it, the kernel's share is below 3%.
+	memoryPerOpenSegment = 112 << 10
+	// assumedOpenFileLimit stands for the limit on systems that do not report one.
+	assumedOpenFileLimit = 1024
+)
+
+// openSegmentLimit returns how many segments a node may keep open. Half of its descriptors are left for connections.
+//
+// For an open segment, the kernel keeps about 3 KB: the file, and the inodes and names of the file and its directory. That counts
+// against the limit of a container, and cannot be reclaimed. So a small node keeps fewer segments open. Otherwise they would fill the
+// tenth of the container that the node's own limit leaves free, and the kernel would kill the process.
+func openSegmentLimit(descriptors uint64, memoryLimitBytes int64) int {
+	return int(max(1, min(descriptors/2, uint64(memoryLimitBytes/memoryPerOpenSegment), maxOpenSegments)))
+}
+
 // segmentCache limits the number of open segments in all logs of a manager. It chooses the segment to close with the clock
 // algorithm. Each use marks a segment. When too many are open, a cursor (the hand) moves around the open segments and clears
 // their marks. It closes the first segment that has no mark. A segment whose log is locked at that moment, for example by an
