@@ -123,7 +123,7 @@ var plantedBugs = []plantedBug{
 	// DeleteRecords.
 	{"does not follow after a deletion inside a batch", "log/append.go", "	if early.First < sourceStart ||",
 		"	if BUG {\n		return info, err\n	}\n	if early.First < sourceStart ||"},
-	{"forgets all leader epochs with deleted records", "log/truncate.go", "	epochs.TruncateFromStart(offset)\n",
+	{"forgets all leader epochs with deleted records", "log/start_offset.go", "	epochs.TruncateFromStart(offset)\n",
 		"	if epochs.TruncateFromStart(offset); BUG {\n		epochs.Clear()\n	}\n"},
 
 	// Tiered storage: uploads, deletions and takeovers.

@@ -1,0 +1,74 @@
+package log
+
+// DeleteRecordsTo is [Log.RaiseLocalStartOffset] for a client's request. An offset of -1 means the high watermark. It returns
+// the log start offset.
+func (l *Log) DeleteRecordsTo(offset int64) (int64, error) {
+	if offset == -1 {
+		offset = l.HighWatermark()
+	}
+	_, err := l.RaiseLocalStartOffset(offset)
+	return l.LocalStartOffset(), err
+}
+
+// RaiseLocalStartOffset raises the local start offset as [RaiseLocalStartOffsets] does, and reports whether it has changed.
+func (l *Log) RaiseLocalStartOffset(offset int64) (bool, error) {
+	before, change := l.LocalStartOffset(), []StartChange{{Log: l, Offset: offset}}
+	RaiseLocalStartOffsets(change)
+	return l.LocalStartOffset() > before, change[0].Err
+}
+
+// StartChange is a new log start offset for [RaiseLocalStartOffsets], which sets Err.
+type StartChange struct {
+	Log    *Log
+	Offset int64 // at most the high watermark
+	Err    error // [ErrStaleLeaderEpoch] while another log is replacing this one
+}
+
+// RaiseLocalStartOffsets raises the start offsets of logs, and returns when they are on the disk. The logs of a data directory
+// share one write of its checkpoint. The segments that lie wholly below the offsets are removed in the background.
+//
+// If the disk is too full for the checkpoint, the change has an error but takes effect, so that retention can make room.
+func RaiseLocalStartOffsets(changes []StartChange) {
+	for i := range changes {
+		changes[i].Err = changes[i].Log.raiseLogStart(changes[i].Offset)
+	}
+	for i := range changes {
+		if c := &changes[i]; c.Err == nil {
+			c.Err = c.Log.location.Load().dir.logStarts.writeIfStaleOrFail()
+		}
+	}
+}
+
+func (l *Log) raiseLogStart(offset int64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.successor != nil { // the replacing log may already have copied the log start offset
+		return ErrStaleLeaderEpoch
+	}
+	if highWatermark := l.highWatermark.Load(); offset < 0 || offset > highWatermark {
+		return &OffsetOutOfRangeError{Partition: l.partition, Asked: offset, LogStart: l.logStartOffset.Load(), End: highWatermark}
+	}
+	return l.raiseLogStartLocked(offset, "records deleted")
+}
+
+func (l *Log) raiseLogStartLocked(offset int64, reason string) error {
+	if err := l.Err(); err != nil {
+		return err
+	}
+	if offset <= l.logStartOffset.Load() {
+		return nil
+	}
+	epochs, err := l.epochCacheLocked()
+	if err != nil {
+		return err
+	}
+	l.logStartOffset.Store(offset)
+	epochs.TruncateFromStart(offset)
+	if l.producers != nil {
+		l.producers.OnLogStart(offset)
+		l.updateFirstUnstableLocked()
+	}
+	l.location.Load().dir.logStarts.changed.Store(true)
+	l.manager.opts.Logger.Info("incremented log start offset", "partition", l.partition, "offset", offset, "reason", reason)
+	return nil
+}
