@@ -211,15 +211,7 @@ func TestOffsetIsCheckedOnceForEachLeaderEpoch(t *testing.T) {
 	inClusterWith(t, []string{syncing}, func(c *cluster) {
 		topic, synced := c.createUnsynced("events", [][]int32{{2, 3}}), c.createTopic("orders", [][]int32{{2, 3}})
 		c.appendRecords(topic, 10)
-		var questions atomic.Int64
-		c.onRequest.Store(new(func(r *network.Request) {
-			req, ok := r.Msg.(*kmsg.OffsetForLeaderEpochRequest)
-			if ok && slices.ContainsFunc(req.Topics, func(t kmsg.OffsetForLeaderEpochRequestTopic) bool {
-				return req.ReplicaID == 1 && !protocol.HasTag(&t.UnknownTags, protocol.TagWitness)
-			}) {
-				questions.Add(1)
-			}
-		}))
+		questions := c.countQuestionsAboutOffsets()
 		expectQuestions := func(what string, want int64) {
 			c.t.Helper()
 			c.settle()
@@ -319,4 +311,18 @@ func TestOffsetOfOfflinePartitionWaitsAfterPowerCut(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.expectOffset("after the wait", group, offline, 10)
 	})
+}
+
+// countQuestionsAboutOffsets counts the requests by which the coordinator on broker 1 compares a committed offset with a leader's log.
+func (c *cluster) countQuestionsAboutOffsets() *atomic.Int64 {
+	var questions atomic.Int64
+	c.onRequest.Store(new(func(r *network.Request) {
+		req, ok := r.Msg.(*kmsg.OffsetForLeaderEpochRequest)
+		if ok && slices.ContainsFunc(req.Topics, func(t kmsg.OffsetForLeaderEpochRequestTopic) bool {
+			return req.ReplicaID == 1 && !protocol.HasTag(&t.UnknownTags, protocol.TagWitness)
+		}) {
+			questions.Add(1)
+		}
+	}))
+	return &questions
 }

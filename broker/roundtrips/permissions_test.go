@@ -1,17 +1,11 @@
 package roundtrips
 
 import (
-	"slices"
-	"sync/atomic"
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
-	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // The check of an offset asks the partition's leader, and can lower the offset. A client that is denied the group or the topic must
@@ -35,15 +29,7 @@ func TestDeniedOffsetFetchChecksNoOffset(t *testing.T) {
 		c.cutPower()
 		c.reassign(metadata.OffsetsTopic, 1)
 
-		var questions atomic.Int64
-		c.onRequest.Store(new(func(r *network.Request) {
-			req, ok := r.Msg.(*kmsg.OffsetForLeaderEpochRequest)
-			if ok && slices.ContainsFunc(req.Topics, func(t kmsg.OffsetForLeaderEpochRequestTopic) bool {
-				return req.ReplicaID == 1 && !protocol.HasTag(&t.UnknownTags, protocol.TagWitness)
-			}) {
-				questions.Add(1)
-			}
-		}))
+		questions := c.countQuestionsAboutOffsets()
 		for _, tt := range []struct {
 			what, group string
 			topic       *metadata.Topic
