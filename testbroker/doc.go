@@ -15,6 +15,21 @@
 // [Broker.Reset] gives an empty broker on the same port. The calls have the names of package brokertest, which runs the broker
 // inside the test's process.
 //
+// # Differences from brokertest
+//
+//   - There is no AwaitMetadata. [Broker.CreateTopics] and [Broker.Cause] wait for all brokers. After a change by your own
+//     client, retry the request.
+//   - There is no Control. Start `barnabas test-broker` yourself to use the HTTP API.
+//   - More than half of a cluster's brokers must keep running during a stop or a restart.
+//   - Only the first broker of a cluster reports the address of a second listener.
+//   - The headers in [Broker.CreateTopics], [Broker.Append] and [Broker.Records] must be UTF-8. Use a Kafka client for others.
+//   - The options log.dirs, zookeeper.connect and others that name data or other nodes are rejected.
+//
+// # Differences from kfake
+//
+// The broker creates topics on demand, with one partition. Use [Broker.CreateTopics] for kfake's SeedTopics, and [Broker.AddRule]
+// or [Broker.Requests] for its ControlKey.
+//
 // # The program
 //
 // The package uses the first of these:

@@ -21,7 +21,6 @@ var foreign = strings.Fields(`
 	barnabas.incidents barnabas.initial.controllers barnabas.initial.features barnabas.metadata.dir barnabas.metadata.version barnabas_test_broker.Broker
 	normalize.schemas hostPath subPath podSecurityContext.runAsUser
 	schema.history.internal.kafka.bootstrap.servers snapshot.mode
-	ControlKey SeedTopics
 `)
 
 func TestPagesNameOnlyWhatExists(t *testing.T) {
