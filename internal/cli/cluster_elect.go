@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 
@@ -23,6 +24,8 @@ type election struct {
 	Partition int32  `json:"partition"`
 	From      int32  `json:"from"` // the current leader, or -1 if there is none
 	To        int32  `json:"to"`
+
+	reorder *ops.Move // puts To first among the replicas, if the controller would otherwise elect an empty one
 }
 
 func clusterElectCommand() *command {
@@ -31,7 +34,8 @@ func clusterElectCommand() *command {
 		name: "elect", previews: true, args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Elect preferred leaders, or out-of-sync leaders for offline partitions",
 		detail: `
 Without --execute it only shows what it would do. Use --unclean for partitions that are offline because all in-sync
-replicas are permanently lost: an out-of-sync replica becomes the leader, and the records that it lacks are lost.`,
+replicas are permanently lost: an out-of-sync replica becomes the leader, and the records that it lacks are lost.
+An empty replica is not elected while a running broker has records of the partition.`,
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&unclean, "unclean", 0, "elect replicas that are not in sync, for partitions without a leader; loses records")
@@ -49,16 +53,15 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 				if err != nil {
 					return err
 				}
-				elections := planPreferredElections(s, chosen)
+				elections, kind := planPreferredElections(s, chosen), electPreferred
 				if unclean {
-					elections = planUncleanElections(s, chosen, describeOffline(ctx, a, chosen))
+					kind = electUnclean
+					if elections, err = readUncleanElections(ctx, a, s, chosen); err != nil {
+						return err
+					}
 				}
 				if e.execute {
-					kind := electPreferred
-					if unclean {
-						kind = electUnclean
-					}
-					if err := a.Cluster().Elect(ctx, kind, electedPartitions(elections)); err != nil {
+					if err := elect(ctx, a.Cluster(), kind, elections); err != nil {
 						return err
 					}
 				}
@@ -84,32 +87,21 @@ func planPreferredElections(s *ops.State, chosen []*ops.Partition) []election {
 	return found
 }
 
-// planUncleanElections returns a live replica for each chosen partition without a leader, in the order in which the controller tries
-// them. A replica that is in neither list comes in the order of the assignment, even if a later one has more records.
-func planUncleanElections(s *ops.State, chosen []*ops.Partition, lists map[protocol.TopicPartition]ops.EligibleReplicas) []election {
-	found := []election{}
-	for _, p := range chosen {
-		known := lists[protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}]
-		candidates := slices.Concat(known.Leaders, known.LastKnown, p.Replicas)
-		if i := slices.IndexFunc(candidates, s.IsLive); p.Leader < 0 && i >= 0 {
-			found = append(found, election{Topic: p.Topic, Partition: p.Partition, From: p.Leader, To: candidates[i]})
+// elect runs the elections. ElectLeaders cannot name a leader, so the replicas that need it are reordered first, and get their
+// order back afterwards. Otherwise the broker with the records would stay the preferred leader of all these partitions.
+func elect(ctx context.Context, c *ops.Cluster, kind int8, elections []election) error {
+	var reorder, restore []ops.Move
+	for _, e := range elections {
+		if m := e.reorder; m != nil {
+			reorder = append(reorder, *m)
+			restore = append(restore, ops.Move{Topic: m.Topic, Partition: m.Partition, To: m.From})
 		}
 	}
-	return found
-}
-
-// describeOffline returns the eligible and last known replicas of the topics that have a chosen partition without a leader. It
-// returns none if the brokers cannot describe them.
-func describeOffline(ctx context.Context, a *admin, chosen []*ops.Partition) map[protocol.TopicPartition]ops.EligibleReplicas {
-	var topics []string
-	for _, p := range chosen {
-		if p.Leader < 0 {
-			topics = append(topics, p.Topic)
-		}
+	err := c.Reassign(ctx, reorder)
+	if err == nil {
+		err = c.Elect(ctx, kind, electedPartitions(elections))
 	}
-	slices.Sort(topics)
-	lists, _ := ops.DescribeEligibleReplicas(ctx, a.Raw, slices.Compact(topics))
-	return lists
+	return errors.Join(err, c.Reassign(ctx, restore))
 }
 
 func electedPartitions(elections []election) (names []protocol.TopicPartition) {

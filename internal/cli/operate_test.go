@@ -405,6 +405,27 @@ func TestGiveUpLostPartition(t *testing.T) {
 	}
 }
 
+// The only in-sync replica is lost, and a drain has put an empty replica before the one that has most of the records.
+func TestUncleanElectionPassesOverEmptyReplica(t *testing.T) {
+	t.Parallel()
+	brokers := brokertest.StartCluster(t, 3)
+	o := newOperator(t, brokers)
+	o.run(0, "topic", "create", "orders", "--assignment", "3:1", "-c", "min.insync.replicas=1")
+	o.run(0, "produce", "orders", "a", "b")
+	brokers[0].Stop()
+	o.run(0, "produce", "orders", "lost")
+	brokers[2].Stop()
+	brokers[0].Restart()
+	o.await("1 partition has no leader", "cluster", "status")
+	o.run(0, "cluster", "drain", "3", "-x")
+	o.await(`orders +0 +- +1\n`, "cluster", "elect", "--unclean", "orders")
+	o.run(0, "cluster", "elect", "--unclean", "orders", "-x")
+	o.await(`\n +0 +[12] +\d+ +2,1 +(1,2|2,1) `, "topic", "describe", "orders")
+	if out := o.run(0, "consume", "orders", "--from-beginning", "--exit"); out != "a\nb\n" {
+		t.Errorf("the records are %q", out)
+	}
+}
+
 func TestMoveLogs(t *testing.T) {
 	old, next := t.TempDir(), t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+old+","+next)

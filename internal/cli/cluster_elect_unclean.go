@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+)
+
+// readUncleanElections plans an election for each chosen partition that has no leader, and has a replica on a live broker.
+func readUncleanElections(ctx context.Context, a *admin, s *ops.State, chosen []*ops.Partition) ([]election, error) {
+	var leaderless []*ops.Partition
+	var brokers []int32
+	var names kadm.TopicsSet
+	for _, p := range chosen {
+		if live := brokersThat(s.IsLive, p.Replicas, p.Origin); p.Leader < 0 && len(live) > 0 {
+			leaderless, brokers = append(leaderless, p), append(brokers, live...)
+			names.Add(p.Topic, p.Partition)
+		}
+	}
+	found := []election{}
+	if len(leaderless) == 0 {
+		return found, nil
+	}
+	slices.Sort(brokers)
+	dirs, unreported := ops.ReadLogDirs(ctx, a.AsClient(), slices.Compact(brokers), names)
+	if err := unreported.Err(); err != nil {
+		return nil, &session.Failure{What: "cannot tell which replicas have records", Cause: err, Advice: "Try again, or stop that broker."}
+	}
+	sizes := dirs.ReplicaSizes()
+	lists, _ := ops.DescribeEligibleReplicas(ctx, a.Raw, names.Topics()) // a cluster that cannot describe these lists has none
+	for _, p := range leaderless {
+		e, err := planUncleanElection(p, s.IsLive, lists[p.Name()], sizes[p.Name()])
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, e)
+	}
+	return found, nil
+}
+
+// planUncleanElection chooses the leader of a partition that has a replica on a live broker. sizes has the bytes of each log by broker.
+//
+// The controller tries the replicas of the two lists, and then the others in the order of the assignment, whatever they contain. A
+// replica is empty if its disk was replaced, or if a reassignment has just added it. If such a replica became the leader, the others
+// would give up all their records. So in that case we put the largest replica first. We do not compare replicas that both have
+// records: after compaction or retention, the smaller one can be the newer one.
+func planUncleanElection(p *ops.Partition, isLive func(int32) bool, known ops.EligibleReplicas, sizes map[int32]int64) (election, error) {
+	hasLog := func(id int32) bool {
+		_, found := sizes[id]
+		return found && isLive(id)
+	}
+	listed, assigned := brokersThat(hasLog, known.Leaders, known.LastKnown), brokersThat(isLive, p.Replicas, p.Origin)
+	largest := slices.MaxFunc(assigned, func(a, b int32) int { return cmp.Compare(sizes[a], sizes[b]) })
+	e := election{Topic: p.Topic, Partition: p.Partition, From: p.Leader}
+	switch {
+	case sizes[largest] == 0:
+		// No record is at stake. A new replica may be about to create its log, so it is a candidate if no other has one.
+		e.To = slices.Concat(listed, brokersThat(hasLog, assigned), assigned)[0]
+	case len(listed) > 0 && sizes[listed[0]] == 0:
+		return e, &session.Failure{
+			What:   fmt.Sprintf("cannot elect a leader of %v", p.Name()),
+			Why:    fmt.Sprintf("the controller would choose the empty replica of broker %d, although broker %d has records", listed[0], largest),
+			Advice: fmt.Sprintf("Stop broker %d, and run the command again.", listed[0]),
+		}
+	case len(listed) > 0:
+		e.To = listed[0]
+	case sizes[assigned[0]] > 0:
+		e.To = assigned[0]
+	default:
+		e.To = largest
+		order := slices.Concat([]int32{largest}, ops.Without(p.Replicas, []int32{largest}))
+		e.reorder = &ops.Move{Topic: p.Topic, Partition: p.Partition, From: p.Replicas, To: order}
+	}
+	return e, nil
+}
+
+// brokersThat joins lists of brokers, and returns those for which keep is true.
+func brokersThat(keep func(int32) bool, lists ...[]int32) []int32 {
+	return slices.DeleteFunc(slices.Concat(lists...), func(id int32) bool { return !keep(id) })
+}
