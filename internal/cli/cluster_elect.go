@@ -69,7 +69,11 @@ An empty replica is not elected while a running broker has records of the partit
 				if unclean && !e.execute {
 					warnings = append(warnings, "warning: the records that a new leader lacks are lost")
 				}
-				return e.showChange(elections, func(w io.Writer) { writeElections(w, elections) }, len(elections) > 0, warnings...)
+				err = e.showChange(elections, func(w io.Writer) { writeElections(w, elections) }, len(elections) > 0, warnings...)
+				if err == nil && unclean {
+					err = checkAllGetLeaders(chosen, elections)
+				}
+				return err
 			})
 		},
 	}

@@ -10,9 +10,10 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// readUncleanElections plans an election for each chosen partition that has no leader, and has a replica on a live broker.
+// readUncleanElections plans an election for each chosen partition that has no leader, and has a replica that can lead.
 func readUncleanElections(ctx context.Context, a *admin, s *ops.State, chosen []*ops.Partition) ([]election, error) {
 	var leaderless []*ops.Partition
 	var brokers []int32
@@ -35,6 +36,10 @@ func readUncleanElections(ctx context.Context, a *admin, s *ops.State, chosen []
 	sizes := dirs.ReplicaSizes()
 	lists, _ := ops.DescribeEligibleReplicas(ctx, a.Raw, names.Topics()) // a cluster that cannot describe these lists has none
 	for _, p := range leaderless {
+		// A replica in the ISR that has no log has lost it, and stays offline. One outside the ISR may be about to create its log.
+		if len(sizes[p.Name()]) == 0 && len(ops.Without(brokersThat(s.IsLive, p.Replicas, p.Origin), p.ISR)) == 0 {
+			continue
+		}
 		e, err := planUncleanElection(p, s.IsLive, lists[p.Name()], sizes[p.Name()])
 		if err != nil {
 			return nil, err
@@ -78,6 +83,24 @@ func planUncleanElection(p *ops.Partition, isLive func(int32) bool, known ops.El
 		e.reorder = &ops.Move{Topic: p.Topic, Partition: p.Partition, From: p.Replicas, To: order}
 	}
 	return e, nil
+}
+
+// checkAllGetLeaders returns an error if a chosen partition has neither a leader nor an election.
+func checkAllGetLeaders(chosen []*ops.Partition, elections []election) error {
+	elected := map[protocol.TopicPartition]bool{}
+	for _, name := range electedPartitions(elections) {
+		elected[name] = true
+	}
+	left := slices.DeleteFunc(slices.Clone(chosen), func(p *ops.Partition) bool { return p.Leader >= 0 || elected[p.Name()] })
+	if len(left) == 0 {
+		return nil
+	}
+	return &session.Failure{
+		What: fmt.Sprintf("cannot elect a leader of %s, such as %v", ops.FormatCount(len(left), "partition"), left[0].Name()),
+		Why:  "no running broker has a log",
+		Advice: "Start a broker that has one. If all are lost for good, move the partition to other brokers with `barnabas cluster reassign`, " +
+			"and run this command again.",
+	}
 }
 
 // brokersThat joins lists of brokers, and returns those for which keep is true.

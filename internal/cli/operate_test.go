@@ -388,6 +388,7 @@ func TestGiveUpLostPartition(t *testing.T) {
 	status := o.run(0, "cluster", "status")
 	o.expect("1 partition has no leader", status)
 	o.expect("single-0", status)
+	o.expect("single-0: no running broker has a log", o.run(1, "cluster", "elect", "--unclean", "single", "-x"))
 	o.expect("cannot be copied until a broker with an in-sync replica is back", o.run(4, "cluster", "drain", "2", "-x", "-w", "1ms"))
 	o.expect("needs the topics", o.run(2, "cluster", "elect", "--unclean"))
 	o.expect("nothing was changed", o.run(0, "cluster", "elect", "--unclean", "single"))
