@@ -61,7 +61,8 @@ An empty replica is not elected while a running broker has records of the partit
 					}
 				}
 				if e.execute {
-					if err := elect(ctx, a.Cluster(), kind, elections); err != nil {
+					// Thousands of partitions need many requests, so each has its own time limit.
+					if err := elect(a.Ctx, a.Cluster(), kind, elections); err != nil {
 						return err
 					}
 				}
