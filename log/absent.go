@@ -7,8 +7,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+// lostLogAdvice follows the advice to bring a log back. This broker cannot know whether another replica has the records, so the
+// deletion of the topic comes last.
+const lostLogAdvice = "if it is lost, let another replica lead with `barnabas cluster elect --unclean`, and restart this broker; " +
+	"delete the topic only if there is no other replica"
+
 // errAbsent is the error of a partition that had records and whose log directory is missing.
-var errAbsent = errors.New("its directory is missing although it had records: put it back, or delete the topic")
+var errAbsent = errors.New("its directory is missing although it had records: put it back; " + lostLogAdvice)
 
 // findMissingLogs finds the partitions that had records according to the high watermark checkpoint, and that have no log in
 // any directory.
@@ -75,7 +80,7 @@ func (m *Manager) CheckAbsent(tp protocol.TopicPartition) error {
 	if len(m.absentDirs) > 0 {
 		return protocol.Errorf(protocol.ErrKafkaStorageError,
 			"the log of %v is not in any data directory, and %d of this broker's data directories (directory.id %v) cannot be found: "+
-				"mount its disk, or name it in log.dirs again; if its data is lost, delete the topic", tp, len(m.absentDirs), m.absentDirs)
+				"mount its disk, or name it in log.dirs again; %s", tp, len(m.absentDirs), m.absentDirs, lostLogAdvice)
 	}
 	if absent := m.absent[tp]; absent != nil {
 		m.broken[tp] = absent // keeps its checkpoint entry, so the next start also finds it absent
