@@ -139,6 +139,41 @@ func TestRepairWaitsForTheReplicaWithTheGoodCopy(t *testing.T) {
 	r.await(0, replication.NoGoodCopy)
 }
 
+// On Apache Kafka, an operator gets past a corrupt segment by deleting its records. That has to work here too.
+func TestDeletionOfDamagedRecordsLetsANewReplicaCatchUp(t *testing.T) {
+	t.Parallel()
+	r := startRepairedTopic(t)
+	admin := kadm.NewClient(fixture.NewClient(t, r.brokers[0]))
+	reassign := func(replicas ...int32) {
+		moved, err := admin.AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"moving": {0: replicas}})
+		if err := errors.Join(err, moved.Error()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitOnly := func(replicas ...int32) {
+		testkit.Eventually(t, "the end of the reassignment", func() bool {
+			role := inspect.Broker(r.brokers[0]).Replicas.Get("moving", 0).Role()
+			return slices.Equal(role.Replicas, replicas) && len(role.ISR) == len(replicas)
+		})
+	}
+	reassign(1)
+	awaitOnly(1)
+	r.flip(0, 4)
+	r.notice(0, 4)
+	r.await(0, replication.NoGoodCopy)
+
+	reassign(1, 2)
+	deleted, err := admin.DeleteRecords(t.Context(), kadm.Offsets{"moving": {0: {Topic: "moving", At: 5}}})
+	if err := errors.Join(err, deleted.Error()); err != nil {
+		t.Fatal(err)
+	}
+	awaitOnly(1, 2)
+	if got := fixture.ConsumeN(t, r.brokers[0], "moving", 5); got != 5 {
+		t.Errorf("a consumer gets %d records", got)
+	}
+	testkit.Eventually(t, "the end of the damage", func() bool { return len(inspect.Broker(r.brokers[0]).Replicas.Repairs()) == 0 })
+}
+
 func TestOnlyBrokersReadCopies(t *testing.T) {
 	t.Parallel()
 	b, _ := fixture.StartWithACLs(t)
