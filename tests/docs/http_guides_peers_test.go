@@ -78,6 +78,7 @@ other_registry=http://$(echo "$line" | sed -E 's/.*"HTTP":"([^"]*)".*/\1/')
 func TestSchemasGuideRunsAsWritten(t *testing.T) {
 	t.Parallel()
 	out := runWebGuide(t, "schemas.md", otherBrokerPrologue+`
+unset CURL_CA_BUNDLE # A reader's curl does not know the cluster's authority, so the guide must name it.
 send() { curl -fsS -H 'Content-Type: application/json' -o response.json "$@"; }
 send -X PUT -d '{"mode":"IMPORT"}' "$other_registry/mode/counts-value"
 send -d '{"schema":"\"int\"","id":70,"version":5}' "$other_registry/subjects/counts-value/versions"
