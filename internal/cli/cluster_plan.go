@@ -162,9 +162,7 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	if w.runsInPlace(nodes) {
 		w.localDir = w.dir
 	}
-	for i := range nodes {
-		w.assignNodeID(&nodes[i], int32(i+1))
-	}
+	w.assignRoles(nil, nodes)
 	if err := os.MkdirAll(filepath.Dir(w.dir), 0o755); err != nil {
 		return err
 	}
@@ -205,11 +203,19 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	return os.Rename(temporary, w.dir)
 }
 
-// assignNodeID assigns a node its id, and makes it a voter if there are not enough voters yet.
-func (w *planWriter) assignNodeID(n *plannedNode, id int32) {
-	n.ID, n.Votes = id, len(w.voters) < maxPlannedVoters && w.ensemble.connect == ""
-	if n.Votes {
-		w.voters = append(w.voters, n.voterEntry())
+// assignRoles gives the added nodes their ids, and makes some of them voters.
+func (w *planWriter) assignRoles(before, added []plannedNode) {
+	next := int32(1)
+	for _, n := range before {
+		next = max(next, n.ID+1)
+	}
+	voters := chooseVoters(before, added)
+	for i := range added {
+		n := &added[i]
+		n.ID, n.Votes = next+int32(i), slices.Contains(voters, i) && w.ensemble.connect == ""
+		if n.Votes {
+			w.voters = append(w.voters, n.voterEntry())
+		}
 	}
 }
 
@@ -306,19 +312,14 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string, isChosen
 	if err != nil {
 		return err
 	}
-	next := int32(1)
-	for _, n := range before {
-		next = max(next, n.ID+1)
-	}
 	for _, n := range nodes {
 		if i := slices.IndexFunc(before, func(b plannedNode) bool { return b.Host == n.Host }); i >= 0 {
 			w.kept = append(w.kept, before[i])
 			continue
 		}
-		w.assignNodeID(&n, next)
-		next++
 		w.added = append(w.added, n)
 	}
+	w.assignRoles(before, w.added)
 	w.nodes = append(before, w.added...)
 	w.size = len(w.nodes)
 	if w.runsInPlace(w.nodes) {

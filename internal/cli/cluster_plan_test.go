@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -330,6 +331,38 @@ func TestSecurePlansHaveAChainedAuditLog(t *testing.T) {
 			if a := c.Broker().Audit; !a.HasDefaultFile || a.KeyFile != "/etc/barnabas/audit.key" || len(key) == 0 || !bytes.Equal(own, key) || creates != "false" {
 				t.Errorf("%s of %v: %+v, a key of %d bytes, auto.create.topics.enable=%s", host, runs, a, len(own), creates)
 			}
+		}
+	}
+}
+
+// A fourth voter in one of three racks would let the loss of that rack stop the quorum.
+func TestPlannedQuorumSurvivesTheLossOfARack(t *testing.T) {
+	for _, tt := range []struct {
+		steps  []string // the hosts of each call; the letter is the rack
+		voters string
+	}{
+		{[]string{"a1,b1,c1", "a2"}, "a1,b1,c1"},
+		{[]string{"a1,b1,c1", "a2,a3"}, "a1,b1,c1"},
+		{[]string{"a1,b1,c1", "a2,b2,c2"}, "a1,b1,c1,a2,b2"},
+		{[]string{"a1,b1,c1", "d1"}, "a1,b1,c1,d1"},
+		{[]string{"a1,a2,b1,c1"}, "a1,b1,c1"},
+		{[]string{"a1,a2,a3,b1,b2,b3,c1,c2,c3"}, "a1,a2,b1,b2,c1"},
+		{[]string{"a1,a2,b1", "b2"}, "a1,a2,b1,b2"}, // no quorum survives with two racks
+	} {
+		dir := filepath.Join(t.TempDir(), "cluster")
+		for _, hosts := range tt.steps {
+			plan(t, 0, "--secure=false", "--hosts", hosts, "--racks", regexp.MustCompile(`\d`).ReplaceAllString(hosts, ""), "--out", dir)
+		}
+		files, hosts := contents(t, dir), strings.Split(strings.Join(tt.steps, ","), ",")
+		var voters, entries []string
+		for i, host := range hosts {
+			if strings.Contains(files[filepath.Join(dir, host, "server.properties")], "process.roles=broker,controller\n") {
+				voters, entries = append(voters, host), append(entries, strconv.Itoa(i+1)+"@"+host+":9093")
+			}
+		}
+		last := files[filepath.Join(dir, hosts[len(hosts)-1], "server.properties")]
+		if got := strings.Join(voters, ","); got != tt.voters || !strings.Contains(last, "voters="+strings.Join(entries, ",")+"\n") {
+			t.Errorf("%v: the voters are %s, want %s; the last host has\n%s", tt.steps, got, tt.voters, last)
 		}
 	}
 }

@@ -47,7 +47,7 @@ const (
 	plannedPort = 9092
 	consolePort = 9645
 	// maxPlannedVoters is the maximum number of voters in the metadata quorum. In a small cluster every node is a voter, so
-	// that any one of them can be lost or removed.
+	// that any one of them can be lost or removed, unless its racks speak against that; see chooseVoters.
 	maxPlannedVoters = 5
 	// configDir is the configuration directory of the service that our OS packages install.
 	configDir = "/etc/barnabas"
@@ -103,6 +103,43 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 		nodes = append(nodes, n)
 	}
 	return nodes, nil
+}
+
+// chooseVoters returns the indexes of the added nodes that become voters. Each comes from a rack that has the fewest so far. It takes
+// fewer than maxPlannedVoters if only then the quorum survives the loss of any rack: with three racks, one would have two of four voters.
+func chooseVoters(before, added []plannedNode) (chosen []int) {
+	byRack, count, inLargestRack := map[string]int{}, 0, 0
+	add := func(n plannedNode) {
+		byRack[n.Rack]++
+		count++
+		inLargestRack = max(inLargestRack, byRack[n.Rack])
+	}
+	for _, n := range before {
+		if n.Votes {
+			add(n)
+		}
+	}
+	safe := -1 // the greatest length of chosen with which the quorum survives
+	for {
+		if 2*inLargestRack < count {
+			safe = len(chosen)
+		}
+		if count >= maxPlannedVoters || len(chosen) == len(added) {
+			break
+		}
+		next := -1
+		for i, n := range added {
+			if !slices.Contains(chosen, i) && (next < 0 || byRack[n.Rack] < byRack[added[next].Rack]) {
+				next = i
+			}
+		}
+		chosen = append(chosen, next)
+		add(added[next])
+	}
+	if safe < 0 {
+		return chosen
+	}
+	return chosen[:safe]
 }
 
 func (n *plannedNode) addressAt(port int) string { return net.JoinHostPort(n.Host, strconv.Itoa(port)) }
