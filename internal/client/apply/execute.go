@@ -22,17 +22,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxBatchRecords keeps a request well below the 10,000 metadata records that a controller writes for one.
-const maxBatchRecords = 5000
+const (
+	// maxBatchRecords keeps a request well below the 10,000 metadata records that a controller writes for one.
+	maxBatchRecords = 5000
+	// maxCreationRecords is the limit of a request that creates partitions. Its response waits until the brokers have created their
+	// logs, which must not take longer than the timeout. A validation creates nothing, and checks more if it sees more topics at once.
+	maxCreationRecords = 1000
+)
 
 // batches yields the changes that go into one request each.
-func (p *Plan) batches() iter.Seq[[]Change] {
+func (p *Plan) batches(validateOnly bool) iter.Seq[[]Change] {
 	return func(yield func([]Change) bool) {
 		for rest := p.Changes; len(rest) > 0; {
-			n, records := 1, rest[0].records()
+			n, records, limit := 1, rest[0].records(), maxBatchRecords
+			if !validateOnly && (rest[0].step == createTopic || rest[0].step == addPartitions) {
+				limit = maxCreationRecords
+			}
 			for ; n < min(len(rest), rest[0].step.maxBatch()) && rest[n].step == rest[0].step; n++ {
 				records += rest[n].records()
-				if records > maxBatchRecords {
+				if records > limit {
 					break
 				}
 			}
@@ -102,7 +110,7 @@ func (c *Cluster) Execute(ctx context.Context, p *Plan, confirmed []string, gete
 		return r.problems.Err()
 	}
 	steps := &ops.Plan{}
-	for batch := range p.batches() {
+	for batch := range p.batches(false) {
 		effects := each(batch, func(c *Change) ops.Effect {
 			return ops.Effect{Subject: c.Name, Text: c.Action + " " + c.Kind + " " + c.Name}
 		})

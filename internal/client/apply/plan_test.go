@@ -100,8 +100,12 @@ func TestLargePlanNeedsFewRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if batches := slices.Collect(p.batches()); len(batches) != 10+20 || len(slices.Concat(batches...)) != 25_000 {
-		t.Errorf("%d requests", len(batches))
+	if batches := slices.Collect(p.batches(true)); len(batches) != 10+20 || len(slices.Concat(batches...)) != 25_000 {
+		t.Errorf("%d requests to validate", len(batches))
+	}
+	// Brokers need longer than the timeout to create the logs of thousands of partitions.
+	if batches := slices.Collect(p.batches(false)); len(batches) != 50+20 || len(slices.Concat(batches...)) != 25_000 {
+		t.Errorf("%d requests to execute", len(batches))
 	}
 }
 

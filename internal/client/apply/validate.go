@@ -28,7 +28,7 @@ func (c *Cluster) Validate(ctx context.Context, p *Plan, willExecute bool) error
 		}
 	}
 	defaults := p.defaults
-	for batch := range p.batches() {
+	for batch := range p.batches(true) {
 		if batch[0].step == alterTopicFirst { // it must be valid with the old defaults too
 			if err := r.note(batch, r.send(ctx, batch)); err != nil {
 				return err
@@ -70,7 +70,7 @@ type tenants struct {
 // needsTenants reports whether the dry runs of a plan could miss that it breaks a rule for tenants.
 func (p *Plan) needsTenants() bool {
 	growing := 0
-	for batch := range p.batches() {
+	for batch := range p.batches(true) {
 		step := batch[0].step
 		if step == createTopic || step == addPartitions {
 			growing++
