@@ -177,3 +177,23 @@ func TestUnreadableTopicCostsNoFetchForEachPartition(t *testing.T) {
 		t.Errorf("%d fetches for %d partitions", fetches, partitions)
 	}
 }
+
+// Each fetch is a round trip, and a copy reads its records twice.
+func TestCopyOfOnePartitionNeedsNoFetchForEachMegabyte(t *testing.T) {
+	t.Parallel()
+	const halfMegabytes = 28
+	b := brokertest.Start(t)
+	source, toSource := connectWithWire(t, b)
+	source.Timeout = time.Hour // so that no fetch counts as slow
+	b.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1})
+	for range halfMegabytes {
+		must(t, source.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 500_000)}).FirstErr())
+	}
+	plan, err := PlanCopy(t.Context(), source, connect(t, brokertest.Start(t)), CopyOptions{Topics: []string{"orders"}, Max: -1, Replicas: -1})
+	must(t, err)
+	done, err := plan.Execute(t.Context())
+	must(t, err)
+	if fetches, _ := toSource.count(kmsg.Fetch); fetches > 2*4 || done.Topics[0].Records != halfMegabytes {
+		t.Errorf("%d fetches for %d records", fetches, done.Topics[0].Records)
+	}
+}

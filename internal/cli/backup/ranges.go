@@ -176,7 +176,7 @@ func (c *Cluster) readRecords(ctx context.Context, ranges []records.Range, optio
 
 // readAvailable is like readRecords, but returns what it cannot read, and goes on; see [records.ReadAvailable].
 func (c *Cluster) readAvailable(ctx context.Context, ranges []records.Range, options records.ReadOptions, each func(*kgo.Record) error) ([]records.Gap, error) {
-	options.Timeout = c.Timeout
+	options.Timeout, options.IsBulk = c.Timeout, true
 	return records.ReadAvailable(ctx, c.Client, ranges, options, oneByOne(each))
 }
 

@@ -48,6 +48,9 @@ type ReadOptions struct {
 	// has withheld above the last stable offset. Not before, because such a fetch can be far slower in remote storage.
 	// With Committed, it only delays those fetches in the same way.
 	MarksAborted bool
+	// IsBulk lets the fetches of a partition grow, for a caller that needs all records of its ranges. With a fixed size, a partition
+	// gives only partitionBytes in each round trip, however fast the link is.
+	IsBulk bool
 }
 
 // Cluster sends the requests of [ReadChunks].
@@ -190,13 +193,15 @@ type reader struct {
 	chunks  []Chunk       // of the current round
 	unread  []*cursor
 
+	partitionBytes int32 // the limit of each partition in a fetch
+
 	round           roundKind
 	hasTransactions bool // a plainRound has stopped at a transactional batch; only with MarksAborted
 }
 
 func newReader(cluster Cluster, ranges []Range, options ReadOptions) *reader {
 	// A fetch of damaged records waits as long as it may. Its response must come before the timeout, or the broker would seem to be down.
-	r := &reader{cluster: cluster, options: options, maxWait: min(remoteWait, options.Timeout/3)}
+	r := &reader{cluster: cluster, options: options, maxWait: min(remoteWait, options.Timeout/3), partitionBytes: partitionBytes}
 	for _, one := range ranges {
 		if one.Start < one.End {
 			r.unread = append(r.unread, &cursor{Range: one, leader: -1, epoch: -1})
@@ -244,6 +249,7 @@ func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 	responses := make([]*kmsg.FetchResponse, len(leaders))
 	errs := make([]error, len(leaders))
 	var wg sync.WaitGroup
+	began := time.Now()
 	for i, leader := range leaders {
 		wg.Go(func() {
 			defer fault.Recover(&errs[i])
@@ -253,12 +259,25 @@ func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 		})
 	}
 	wg.Wait()
+	took := time.Since(began)
 	for i, leader := range leaders {
 		advanced, fatal := r.handleFetchResponse(ctx, byLeader[leader], responses[i], errs[i])
 		moved, err = moved || advanced, cmp.Or(err, fatal)
 	}
 	r.unread = takeTurns(r.unread)
+	if r.options.IsBulk {
+		r.partitionBytes = nextPartitionBytes(r.partitionBytes, moved && took < r.options.Timeout/8)
+	}
 	return moved, err
+}
+
+// nextPartitionBytes returns the limit of a partition for the next round. It grows only after a round that was far from its timeout,
+// because a slow link could never deliver a large response in time.
+func nextPartitionBytes(last int32, wasFast bool) int32 {
+	if wasFast {
+		return min(2*last, fetchBytes)
+	}
+	return max(last/2, partitionBytes)
 }
 
 // takeTurns returns the unfinished cursors, with those last that have just advanced. A response has room for only some partitions.
@@ -340,7 +359,7 @@ func (r *reader) buildFetchRequest(cursors []*cursor, leaders int) *kmsg.FetchRe
 		p.Partition = c.Partition
 		p.FetchOffset = c.Start
 		p.LastFetchedEpoch = c.epoch
-		p.PartitionMaxBytes = partitionBytes
+		p.PartitionMaxBytes = r.partitionBytes
 		topic := &req.Topics[len(req.Topics)-1]
 		topic.Partitions = append(topic.Partitions, p)
 	}
