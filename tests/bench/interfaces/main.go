@@ -115,7 +115,8 @@ func (o options) runOverLink(cache *peers.Cache) error {
 	if err := netns.BringUpLoopback(); err != nil {
 		return err
 	}
-	link, err := longlink.Open(longlink.Options{RoundTrip: 80 * time.Millisecond, MTU: longlink.LargePackets})
+	// With large packets, the kernel hardly grows the receive window of a stream of REST, which then takes several times as long.
+	link, err := longlink.Open(longlink.Options{RoundTrip: 80 * time.Millisecond})
 	if err != nil {
 		return err
 	}
