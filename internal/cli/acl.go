@@ -99,7 +99,7 @@ For example:
 				if err != nil {
 					return err
 				}
-				if _, err := a.executePlan(ctx, plan); err != nil {
+				if _, err := a.executePlan(plan); err != nil {
 					return err
 				}
 				e.warnOfDeniedNames(ctx, a, list)
@@ -161,7 +161,7 @@ lists the ACLs and asks for confirmation, unless --execute is given.`,
 					plan.Warnings = nil
 				}
 				e.execute = true
-				if _, err := a.executePlan(ctx, plan.Plan); err != nil {
+				if _, err := a.executePlan(plan.Plan); err != nil {
 					return err
 				}
 				return e.showACLs(plan.ACLs)

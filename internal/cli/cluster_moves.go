@@ -74,6 +74,8 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 			return err
 		}
 		warnOfSettingsDrift(e.Stderr, s)
+		ctx, cancel := a.stepContext()
+		defer cancel()
 		sizes, room, err := a.Cluster().PartitionSizes(ctx)
 		if err != nil {
 			return err
@@ -81,7 +83,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		plan := func() ([]ops.Move, error) {
 			s.SetSizes(sizes)
 			if task.byLoad {
-				if err := a.Cluster().SetLoads(ctx, s, time.Now()); err != nil {
+				if err := a.Cluster().SetLoads(a.Ctx, s, time.Now()); err != nil {
 					fmt.Fprintln(e.Stderr, "barnabas: warning: the load of partitions is not known, so the plan ignores it:", session.EscapeControls(err.Error()))
 				}
 			}
@@ -99,6 +101,8 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		if e.execute && rejection != nil {
 			return rejection
 		}
+		ctx, cancel = a.stepContext()
+		defer cancel()
 		if m.rate != nil {
 			if err := a.setReassignmentRateLimit(ctx, *m.rate); err != nil {
 				return err
@@ -125,9 +129,10 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		}
 		elections = task.elections(s, moves)
 		if e.execute {
+			// Each thousand partitions need a request, and the client limits the time of each. One limit for all could start only some moves.
 			// The elections are for partitions that do not move, so they run even if a move is rejected.
-			reassignErr := a.Cluster().Reassign(ctx, moves)
-			electErr := a.Cluster().Elect(ctx, electPreferred, electedPartitions(elections))
+			reassignErr := a.Cluster().Reassign(a.Ctx, moves)
+			electErr := a.Cluster().Elect(a.Ctx, electPreferred, electedPartitions(elections))
 			if err := errors.Join(reassignErr, electErr); err != nil {
 				return err
 			}
@@ -228,7 +233,7 @@ func (m *reassigner) electPreferredLeaders(e *env, task replicaTask, waited map[
 			}
 			return false, nil
 		}
-		if err := a.Cluster().Elect(ctx, electPreferred, complete); err != nil && e.IsUnreachable(err) {
+		if err := a.Cluster().Elect(a.Ctx, electPreferred, complete); err != nil && e.IsUnreachable(err) {
 			return false, err
 		}
 		return true, nil // if a preferred leader is not in sync yet, the controller elects it later

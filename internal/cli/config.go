@@ -189,7 +189,7 @@ func (a *admin) changeConfigs(ctx context.Context, kind kmsg.ConfigResourceType,
 		}
 		a.printWarnings(warnings)
 	}
-	if _, err := a.executeSettings(ctx, plan.Plan, plan.Loss); err != nil {
+	if _, err := a.executeSettings(plan.Plan, plan.Loss); err != nil {
 		return err
 	}
 	verb := "changed "

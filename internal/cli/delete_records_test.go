@@ -44,7 +44,7 @@ func TestRecordsAfterTheTimeAreNotDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	e := &env{Env: &session.Env{Ctx: t.Context(), Stdout: io.Discard, Stderr: io.Discard}, output: "table", execute: true}
+	e := &env{Env: &session.Env{Ctx: t.Context(), Stdout: io.Discard, Stderr: io.Discard, Timeout: time.Minute}, output: "table", execute: true}
 	a := &admin{Admin: ops.NewAdmin(cl, 10*time.Second, nil), env: e}
 	before, err := findNewStarts(t.Context(), a, "t", nil, -1, strconv.FormatInt(at.UnixMilli(), 10))
 	if err != nil {
@@ -54,7 +54,7 @@ func TestRecordsAfterTheTimeAreNotDeleted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := e.deleteRecords(t.Context(), a, "t", plan); err != nil {
+	if err := e.deleteRecords(a, "t", plan); err != nil {
 		t.Fatal(err)
 	}
 	start, err := kadm.NewClient(producer).ListStartOffsets(context.Background(), "t")

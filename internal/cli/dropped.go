@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"time"
@@ -36,15 +35,15 @@ const dropsRecords = "if the change drops records"
 
 // executeSettings is executePlan for a plan that drops the records of loss, which it shows first. With -o json it shows them
 // only if it stops for a confirmation; otherwise they are part of the caller's result.
-func (a *admin) executeSettings(ctx context.Context, p *ops.Plan, loss ops.RetentionLoss) (ops.Results, error) {
+func (a *admin) executeSettings(p *ops.Plan, loss ops.RetentionLoss) (ops.Results, error) {
 	e := a.env
 	if loss.IsEmpty() {
-		return a.executePlan(ctx, p)
+		return a.executePlan(p)
 	}
 	if e.output != "json" || (!e.execute && !e.validateOnly) {
 		if err := e.show(loss, func(w io.Writer) { writeRetentionLoss(w, loss) }); err != nil {
 			return nil, err
 		}
 	}
-	return a.executePlan(ctx, p, ops.WarnDropsRecords)
+	return a.executePlan(p, ops.WarnDropsRecords)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
@@ -31,6 +33,19 @@ type admin struct {
 // withAdmin is [session.Env.WithAdmin] for an admin of this package.
 func (e *env) withAdmin(fn func(ctx context.Context, a *admin) error) error {
 	return e.WithAdmin(func(ctx context.Context, a *ops.Admin) error { return fn(ctx, &admin{a, e}) })
+}
+
+// withQueuingAdmin is withAdmin for a command whose calls have [ops.QueuedTimeout], because they wait for each other at the controller.
+// The client library would otherwise close a connection after --timeout without a response, and fail all calls on it.
+func (e *env) withQueuingAdmin(fn func(ctx context.Context, a *admin) error) error {
+	const longest = 15 * time.Minute // that the library accepts
+	once := func(ctx context.Context, a *ops.Admin) (bool, error) { return true, fn(ctx, &admin{a, e}) }
+	return e.PollWithAdmin(0, 0, once, kgo.RequestTimeoutOverhead(min(max(ops.QueuedTimeout(e.Timeout), time.Second), longest)))
+}
+
+// stepContext gives one step of a long command its own --timeout.
+func (a *admin) stepContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(a.Ctx, a.Timeout)
 }
 
 // pollWithAdmin is [session.Env.PollWithAdmin] for an admin of this package.

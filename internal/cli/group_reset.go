@@ -75,7 +75,7 @@ func groupResetCommand() *command {
 				if o.share {
 					g.Type = ops.ShareGroup
 				}
-				return a.resetOffsets(ctx, g, o.topics, o.ResetOptions)
+				return a.resetOffsets(g, o.topics, o.ResetOptions)
 			})
 		},
 	}
@@ -100,10 +100,12 @@ func seekTo(o *planning.ResetOptions, where string) error {
 	return nil
 }
 
-func (a *admin) resetOffsets(ctx context.Context, g *ops.Group, topics []string, o planning.ResetOptions) error {
+func (a *admin) resetOffsets(g *ops.Group, topics []string, o planning.ResetOptions) error {
 	if err := ops.RejectMembers(g); err != nil {
 		return err
 	}
+	ctx, cancel := a.stepContext()
+	defer cancel()
 	plan, err := planning.PlanReset(ctx, a.Admin, g, topics, o, a.Stdin)
 	if err != nil {
 		return err
@@ -116,8 +118,9 @@ func (a *admin) resetOffsets(ctx context.Context, g *ops.Group, topics []string,
 	if !a.execute {
 		return a.showChange(plan.Changes, offsetChangeTable(plan.Changes).writeTo, true)
 	}
+	// Thousands of offsets need several commits, and the client limits the time of each. One limit for all could leave the group half reset.
 	// If only some offsets have moved, the output has those, because it is the only record of where they were.
-	results, err := plan.Execute(ctx, a.AsClient(), ops.Confirmed)
+	results, err := plan.Execute(a.Ctx, a.AsClient(), ops.Confirmed)
 	var moved []ops.OffsetChange
 	for i, r := range results {
 		if r.Outcome == ops.Done {

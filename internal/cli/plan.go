@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -52,11 +51,14 @@ func (e *env) checkConfirmed(p *ops.Plan, what string) error {
 }
 
 // executePlan executes a plan, if it has the confirmation that it needs. It prints the warnings but for the kinds that the
-// caller shows in its own way. If only a part is done, it prints the outcome of each effect.
-func (a *admin) executePlan(ctx context.Context, p *ops.Plan, shown ...ops.WarningKind) (ops.Results, error) {
+// caller shows in its own way. If only a part is done, it prints the outcome of each effect. The change has its own --timeout,
+// because the plan may have used up most of the first.
+func (a *admin) executePlan(p *ops.Plan, shown ...ops.WarningKind) (ops.Results, error) {
 	if err := a.checkConfirmed(p, "nothing was changed"); err != nil {
 		return nil, err
 	}
+	ctx, cancel := a.stepContext()
+	defer cancel()
 	results, err := p.Execute(ctx, a.AsClient(), ops.Confirmed)
 	a.printPlanWarnings(withoutKinds(p.Warnings, shown...))
 	if err = withoutError(err, a.allowedError); err != nil && !a.validateOnly {

@@ -53,7 +53,7 @@ func (q *quotaEntityFlags) entity(required bool) (ops.QuotaEntity, error) {
 func (a *admin) changeQuotas(ctx context.Context, entity ops.QuotaEntity, changes []ops.QuotaChange) error {
 	plan, err := ops.PlanQuotas(ctx, a.AsClient(), ops.QuotaEdit{Entity: entity, Changes: changes})
 	if err == nil {
-		_, err = a.executePlan(ctx, plan)
+		_, err = a.executePlan(plan)
 	}
 	return err
 }

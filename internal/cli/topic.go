@@ -124,8 +124,8 @@ func topicCreateCommand() *command {
 			if o.ifNotExists {
 				e.allowedError = kerr.TopicAlreadyExists
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				outcomes, err := a.executePlan(ctx, ops.PlanTopicCreation(topics, e.validateOnly))
+			return e.withAdmin(func(_ context.Context, a *admin) error {
+				outcomes, err := a.executePlan(ops.PlanTopicCreation(topics, e.validateOnly))
 				type result struct {
 					Name              string `json:"name"`
 					ID                string `json:"id,omitempty"`
@@ -220,7 +220,7 @@ func (a *admin) alterTopics(ctx context.Context, growths []ops.Growth, edits []o
 		return err
 	}
 	plan.Append(settings.Plan)
-	results, err := a.executeSettings(ctx, plan, settings.Loss)
+	results, err := a.executeSettings(plan, settings.Loss)
 	result := struct {
 		Done []string `json:"done"`
 		ops.RetentionLoss

@@ -49,7 +49,7 @@ with one. Internal topics and _schemas must be named in full. 'barnabas topic un
 			if d.ifExists {
 				e.allowedError = kerr.UnknownTopicOrPartition
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withQueuingAdmin(func(ctx context.Context, a *admin) error {
 				if purge {
 					return d.purge(ctx, a, names, patterns)
 				}
@@ -169,7 +169,7 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 		return err
 	}
 	if d.execute || (len(patterns) == 0 && !plan.NeedsConfirmation()) {
-		return d.delete(ctx, a, names, plan)
+		return d.delete(a, names, plan)
 	}
 	users, inUse := plan.Users, topicsInUse(plan.Users)
 	err = a.show(map[string]any{"deleted": []string{}, "wouldDelete": names, "inUse": inUse}, func(w io.Writer) {
@@ -190,10 +190,12 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 }
 
 // delete deletes topics, and prints the result for each.
-func (d topicDeletion) delete(ctx context.Context, a *admin, names []string, plan *ops.TopicDeletion) error {
-	results, err := a.executePlan(ctx, plan.Plan, ops.WarnTopicInUse)
+func (d topicDeletion) delete(a *admin, names []string, plan *ops.TopicDeletion) error {
+	results, err := a.executePlan(plan.Plan, ops.WarnTopicInUse)
 	deleted, users := []string{}, plan.Users
 	var lines []string
+	ctx, cancel := a.stepContext()
+	defer cancel()
 	kept, listErr := a.DeletedTopics(ctx, names...)
 	byID := map[string]adminapi.DeletedTopic{}
 	for _, k := range kept {

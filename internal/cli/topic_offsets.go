@@ -150,7 +150,7 @@ func topicDeleteRecordsCommand() *command {
 					e.printPlanWarnings(withoutKinds(plan.Warnings, ops.WarnDropsRecords))
 					return e.showRecordsBefore(ctx, a, names[0], before)
 				}
-				return e.deleteRecords(ctx, a, names[0], plan)
+				return e.deleteRecords(a, names[0], plan)
 			})
 		},
 	}
@@ -221,8 +221,8 @@ func (e *env) showRecordsBefore(ctx context.Context, a *admin, topic string, bef
 	return e.showChange(dropped, func(w io.Writer) { WriteDropped(w, "would delete", dropped) }, true, warnings...)
 }
 
-func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, plan *ops.RecordDeletion) error {
-	_, err := a.executePlan(ctx, plan.Plan, ops.WarnDropsRecords)
+func (e *env) deleteRecords(a *admin, topic string, plan *ops.RecordDeletion) error {
+	_, err := a.executePlan(plan.Plan, ops.WarnDropsRecords)
 	type row struct {
 		Topic     string `json:"topic"`
 		Partition int32  `json:"partition"`

@@ -74,7 +74,7 @@ the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the top
 			case o.partitioner == replay.Keep || o.partitioner == "random":
 				return cmdline.Usagef("--merge needs a partitioner that goes by the key")
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withQueuingAdmin(func(ctx context.Context, a *admin) error {
 				plan := o.planTopics
 				if o.since != "" {
 					plan = o.planRecords
@@ -123,11 +123,6 @@ func showOrExecute(a *admin, all []undeletion, isSingle, isSlow bool) (err error
 		result = all[0]
 	}
 	return errors.Join(err, a.showChange(result, asSections(all, undeletion.writeTo), err == nil && slices.ContainsFunc(all, undeletion.hasWork)))
-}
-
-// stepContext gives one step of a long command its own --timeout.
-func (a *admin) stepContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(a.Ctx, a.Timeout)
 }
 
 // findDeleted returns the deleted topics by name, the oldest deletion first. With a pattern it returns all.

@@ -226,7 +226,7 @@ func (e *env) setPassword(change ops.PasswordChange, source *passwordSource) err
 	}
 	e.WarnOfEavesdroppers()
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
-		if _, err := a.executePlan(ctx, plan.Plan); err != nil {
+		if _, err := a.executePlan(plan.Plan); err != nil {
 			return err
 		}
 		if !change.IsNew || len(change.ACLs) > 0 {
@@ -307,7 +307,7 @@ func userDeleteCommand() *command {
 				if err != nil {
 					return err
 				}
-				if _, err := a.executePlan(ctx, plan); err != nil {
+				if _, err := a.executePlan(plan); err != nil {
 					return err
 				}
 				gone := mechanismNames(removed)

@@ -3,11 +3,20 @@
 package large
 
 import (
+	"bytes"
+	"context"
 	"flag"
 	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
 var mirrorReplicas = flag.Int("mirror-replicas", 3, "replication factor of the topics of TestMirrorOfFullSize")
@@ -69,4 +78,75 @@ func TestMirrorOfFullSize(t *testing.T) {
 		mirror("delete", "", has("deleted")),
 	})
 	c.checkBrokers(t)
+}
+
+// On a large or distant cluster, the plan of a change can take most of --timeout. The change must not be cut off for that.
+func TestChangeHasTheWholeTimeout(t *testing.T) {
+	const timeout = 30 * time.Second
+	start := func(t *testing.T, setting string) *brokertest.Broker {
+		b := brokertest.Start(t, setting)
+		b.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1})
+		return b
+	}
+	var cases sync.WaitGroup // not t.Parallel, which would let only a few of them sleep at a time
+	defer cases.Wait()
+	for _, tt := range []struct{ setting, before, line, read, change string }{
+		{"brokers=1", "consume orders --group billing --exit",
+			"group reset-offsets billing --topic orders --to-earliest --execute", "OffsetFetch", "OffsetCommit"},
+		{"brokers=2", "cluster reassign orders --brokers 1 --replicas 1 --execute --wait 5m",
+			"cluster reassign orders --brokers 2 --execute", "DescribeQuorum", "AlterPartitionReassignments"},
+		{"brokers=1", "topic describe orders",
+			"config set topic orders retention.ms=1d --execute", "DescribeConfigs", "IncrementalAlterConfigs"},
+	} {
+		cases.Go(func() {
+			t.Run(tt.change, func(t *testing.T) {
+				b := start(t, tt.setting)
+				runInProcess(t, b, command(tt.before))
+				for _, api := range []string{tt.read, tt.change} {
+					b.AddRule(brokertest.Rule{API: api, ClientID: "barnabas", Count: 1, Delay: timeout/2 + time.Second})
+				}
+				runWithTimeout(t, b, command(tt.line), timeout, nil)
+			})
+		})
+	}
+	// The controller undeletes one topic after another, so the response to one call waits for the calls of the other topics.
+	t.Run("undelete", func(t *testing.T) {
+		b := start(t, "barnabas.undelete.window.ms=3600000")
+		runInProcess(t, b, command("topic delete orders --execute"))
+		queue := &undeleteQueue{delay: timeout + time.Second}
+		runWithTimeout(t, b, command("topic undelete orders --execute", has("undeleted topic orders")), timeout, queue)
+		if !queue.hasDelayed.Load() {
+			t.Error("no call has waited")
+		}
+	})
+}
+
+// undeleteQueue is a network that holds back the call which undeletes the topic orders. A rule of the test broker cannot do that.
+type undeleteQueue struct {
+	env.Network // a command does not listen
+	delay       time.Duration
+	hasDelayed  atomic.Bool
+}
+
+func (q *undeleteQueue) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return queuedConn{conn, q}, nil
+}
+
+type queuedConn struct {
+	net.Conn
+	queue *undeleteQueue
+}
+
+func (c queuedConn) Write(p []byte) (int, error) {
+	if !bytes.Contains(p, []byte(`","name":"orders"}`)) { // the call of the plan goes on with validateOnly
+		return c.Conn.Write(p)
+	}
+	c.queue.hasDelayed.Store(true)
+	held := bytes.Clone(p)
+	time.AfterFunc(c.queue.delay, func() { c.Conn.Write(held) })
+	return len(p), nil
 }

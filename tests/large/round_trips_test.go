@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -27,9 +28,14 @@ import (
 // runInProcess runs a command against a broker of this process, and checks its output.
 func runInProcess(t *testing.T, b *brokertest.Broker, l commandLine) {
 	t.Helper()
+	runWithTimeout(t, b, l, waitTimeout, nil)
+}
+
+func runWithTimeout(t *testing.T, b *brokertest.Broker, l commandLine, timeout time.Duration, network env.Network) {
+	t.Helper()
 	var output bytes.Buffer
-	s := cli.Streams{Stdin: strings.NewReader(""), Stdout: &output, Stderr: &output, Getenv: func(string) string { return "" }}
-	exit := cli.Run(append(l.args(), "--bootstrap-server", b.Address(), "--timeout", waitTimeout.String()), s)
+	s := cli.Streams{Stdin: strings.NewReader(""), Stdout: &output, Stderr: &output, Getenv: func(string) string { return "" }, Network: network}
+	exit := cli.Run(append(l.args(), "--bootstrap-server", b.Address(), "--timeout", timeout.String()), s)
 	if err := l.judge(result{output: output.Bytes(), exit: exit}); err != nil {
 		t.Errorf("%s: %v", l.line, err)
 	}

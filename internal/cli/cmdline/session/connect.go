@@ -179,8 +179,8 @@ const maxPollRest = 3 * time.Second
 
 // PollWithAdmin calls fn with an admin client every interval, until fn reports done or timeout has elapsed. Each
 // call is limited by --timeout. Transient errors, such as those from a restarting broker, do not end the loop early.
-func (e *Env) PollWithAdmin(interval, timeout time.Duration, fn func(ctx context.Context, a *ops.Admin) (done bool, err error)) error {
-	cl, err := e.Connect()
+func (e *Env) PollWithAdmin(interval, timeout time.Duration, fn func(ctx context.Context, a *ops.Admin) (done bool, err error), opts ...kgo.Opt) error {
+	cl, err := e.Connect(opts...)
 	if err != nil {
 		return err
 	}
