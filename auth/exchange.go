@@ -75,6 +75,8 @@ type Identity struct {
 	ScramKey Secret
 	// ByOldPassword is true if, at the time of the login, ScramKey belonged to the user's old password.
 	ByOldPassword bool
+	// HasOldPassword reports whether ScramKey belongs to the user's old password now. It is nil if the credential cannot become one.
+	HasOldPassword func() bool
 }
 
 // TokenAuthenticated reports whether the client has logged in with a delegation token. Such a session may not create or renew tokens.

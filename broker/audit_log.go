@@ -122,10 +122,38 @@ func (h connectionHandler) Authenticated(c *network.Conn, a *network.Authenticat
 		return nil
 	}
 	own := c.Handler().(*client)
-	own.login.End() // of the login that this one replaces
-	var err error
-	own.login, err = h.Audit.BeginSpan(e)
+	own.login.span.End() // of the login that this one replaces
+	span, err := h.Audit.BeginSpan(e)
+	own.login = auditedLogin{span: span}
+	if !a.ByOldPassword {
+		own.login.hasOldPassword = a.HasOldPassword
+	}
 	return err
+}
+
+// oldPasswordCheckInterval is the least time between two checks whether the password of a connection has become the old one.
+const oldPasswordCheckInterval = time.Second
+
+// auditedLogin is what the audit log knows about the login of a connection.
+type auditedLogin struct {
+	span           *audit.Span // nil without a login or an audit log
+	hasOldPassword func() bool // nil if the span says so already, or if the login cannot get one
+	checkedAt      time.Time
+}
+
+// use notes a request. It begins a new span if the last one has ended, or if the login's password has become the old one. Applications stay
+// connected through a change of their password. Without that new span, an operator would find none of them, and expire the password.
+func (l *auditedLogin) use(now time.Time) {
+	hasBecomeOld := false
+	if l.hasOldPassword != nil && now.Sub(l.checkedAt) >= oldPasswordCheckInterval {
+		l.checkedAt, hasBecomeOld = now, l.hasOldPassword()
+	}
+	if hasBecomeOld {
+		l.hasOldPassword = nil
+	}
+	if hasBecomeOld || !l.span.Use(now) {
+		l.span = l.span.ContinueLogin(hasBecomeOld)
+	}
 }
 
 func loginEvent(c *network.Conn, outcome audit.Outcome, token string, certificate auth.CertificateID) audit.Event {
@@ -136,7 +164,7 @@ func loginEvent(c *network.Conn, outcome audit.Outcome, token string, certificat
 // auditClose ends the spans of a connection, and records it if the broker has cut the client off.
 func (c *client) auditClose() {
 	c.EndAccesses()
-	c.login.End()
+	c.login.span.End()
 	if reason := c.conn.Revocation(); reason != "" && c.h.Audit.Enabled() {
 		s := c.conn.Session()
 		e := loginEvent(c.conn, audit.Closed, s.TokenID, s.Certificate)

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/produce"
@@ -25,7 +24,7 @@ type client struct {
 	produces  produce.Connection // used only by the goroutine that reads the connection's requests
 	workBegan time.Time          // when the work on the current request began; used only by the same goroutine
 	committer group.Committer
-	login     *audit.Span // nil without a login or an audit log; used only by the same goroutine
+	login     auditedLogin // used only by the same goroutine
 
 	tracking tracking.Conn
 }
@@ -44,8 +43,8 @@ func (c *client) API(key int16) *network.API {
 // Handle implements [network.ConnHandler]. It passes a request to its API's handler.
 func (c *client) Handle(r *network.Request) {
 	r.StartWorkClock(&c.workBegan)
-	if c.login != nil && !c.login.Use(r.Received) {
-		c.login = c.login.ContinueLogin()
+	if c.login.span != nil {
+		c.login.use(r.Received)
 	}
 	// An OffsetCommit is audited only if it resets a group's offsets. AuditBegin needs to know that, so CheckReset runs first.
 	if r.Key == protocol.KeyOffsetCommit {

@@ -31,10 +31,12 @@ const spanEnded = -1
 // BeginSpan is like [Log.Record] for the first event of a span. The Log must be enabled.
 func (l *Log) BeginSpan(e Event) (*Span, error) { return l.beginSpan(e, l.FailClosed()) }
 
-// ContinueLogin begins the next span of a login whose span has ended. It does not wait for the sinks.
-func (s *Span) ContinueLogin() *Span {
+// ContinueLogin ends the span of a login, and begins the next one. hasBecomeOld says that the login's password is now the user's old
+// one. It does not wait for the sinks.
+func (s *Span) ContinueLogin(hasBecomeOld bool) *Span {
+	s.End()
 	e := s.first
-	e.Time, e.Outcome = time.Time{}, Continued
+	e.Time, e.Outcome, e.OldPassword = time.Time{}, Continued, e.OldPassword || hasBecomeOld
 	next, _ := s.log.beginSpan(e, false) // only a wait can fail
 	return next
 }

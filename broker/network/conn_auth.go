@@ -214,7 +214,7 @@ func (c *Conn) setSession(who auth.Identity, previous *auth.Identity, authentica
 		return errTokenGone
 	}
 	a := Authentication{Mechanism: who.Mechanism, Principal: who.Principal, TokenID: who.TokenID, ByOldPassword: who.ByOldPassword,
-		Certificate: c.session.Load().Certificate}
+		HasOldPassword: who.HasOldPassword, Certificate: c.session.Load().Certificate}
 	if previous != nil && previous.Principal.WithoutGroups() != who.Principal.WithoutGroups() {
 		a.Previous = previous.Principal
 	}

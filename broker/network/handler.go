@@ -69,9 +69,10 @@ type Authentication struct {
 	Previous  auth.Principal // the principal before this attempt, if it was a different one; otherwise zero
 	Err       error          // why the attempt failed, or nil
 
-	ByOldPassword bool               // see [auth.Identity]
-	TokenID       string             // the id of the delegation token with which the client has logged in, or ""
-	Certificate   auth.CertificateID // the client's certificate, if the TLS handshake has succeeded
+	ByOldPassword  bool               // see [auth.Identity]
+	HasOldPassword func() bool        // see [auth.Identity]
+	TokenID        string             // the id of the delegation token with which the client has logged in, or ""
+	Certificate    auth.CertificateID // the client's certificate, if the TLS handshake has succeeded
 }
 
 // Values of [Authentication.Mechanism] besides the names of SASL mechanisms.

@@ -50,6 +50,12 @@ func (e boundExchange) Step(token []byte) (auth.Step, error) {
 		// against the current password.
 		return auth.Step{}, &auth.Failure{Reason: errPasswordChanged, Retriable: true}
 	}
+	if !step.Done.ScramKey.IsEmpty() {
+		step.Done.HasOldPassword = func() bool {
+			_, old := mechanism.credentials(user)
+			return old == noted
+		}
+	}
 	if user == mechanism.quorumUser && !mechanism.closesOnChange {
 		return step, nil
 	}

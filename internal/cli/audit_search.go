@@ -51,7 +51,7 @@ line.`,
 			f.String(&s.Peer, "peer", 0, "ADDRESS", "the client's IP address")
 			f.String(&s.Token, "token", 0, "ID", "what was done with this delegation token, or to it")
 			f.String(&s.Serial, "serial", 0, "HEX", "the serial number of the client's certificate")
-			f.Bool(&s.OldPassword, "old-password", 0, "logins with a password that --keep-old has kept")
+			f.Bool(&s.OldPassword, "old-password", 0, "logins and connections with a password that --keep-old has kept")
 			f.String(&s.API, "api", 0, "API", "such as DeleteTopics")
 			f.String(&s.Operation, "operation", 0, "OPERATION", "such as Read or Write")
 			addChoiceFlag(f, &s.Kind, "kind", audit.Authentication, audit.Authorization, audit.Administration, audit.Access, audit.Coverage)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -163,6 +164,30 @@ func TestAuditLogMarksLoginsWithTheOldPassword(t *testing.T) {
 		if found := out.String(); !strings.Contains(found, want) || strings.Count(found, "\n") != 2 {
 			t.Errorf("want two entries, one with %q:\n%s", want, found)
 		}
+	}
+}
+
+// Most applications have logged in before the change, and stay connected. An operator who does not find them expires their password.
+func TestAuditLogMarksConnectionsWhosePasswordHasBecomeOld(t *testing.T) {
+	t.Parallel()
+	auditFile := filepath.Join(t.TempDir(), "audit.log")
+	b := brokertest.Start(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=SCRAM-SHA-512",
+		"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config="+scramModule+" required;",
+		"barnabas.audit.log.file="+auditFile, "barnabas.scram.users=SCRAM-SHA-512=[name=alice,password=a]")
+	before := orPanic(logInWith(t, b.Address("SASL_PLAINTEXT"), scramLogin("alice", "a")))
+	runUserCommand(t, "password alice --keep-old 1h", "b", "-b", b.Address())
+	after := orPanic(logInWith(t, b.Address("SASL_PLAINTEXT"), scramLogin("alice", "b")))
+	search := func() string {
+		if !isServed(t, before) || !isServed(t, after) {
+			t.Fatal("a login has ended while its password is valid")
+		}
+		var out strings.Builder
+		cli.Run([]string{"audit", "search", auditFile, "--old-password"}, cli.Streams{Stdout: &out, Stderr: io.Discard, Getenv: func(string) string { return "" }})
+		return out.String()
+	}
+	testkit.Eventually(t, "an entry with the old password", func() bool { return strings.Contains(search(), "password=old") })
+	if found := search(); strings.Count(found, "password=old") != 1 || !strings.Contains(found, "continued") {
+		t.Errorf("want one entry, of the first connection:\n%s", found)
 	}
 }
 
