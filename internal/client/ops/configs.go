@@ -12,19 +12,21 @@ import (
 )
 
 // MinISRs returns min.insync.replicas by topic. It leaves out the topics on which the user lacks DescribeConfigs, and denial is the
-// error of the first.
-func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[string]int, denial, err error) {
+// error of the first. It also leaves out the topics that the broker does not know, and returns them in deleted.
+func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[string]int, deleted map[string]bool, denial, err error) {
 	resp, err := request(ctx, from, ConfigsRequest(kmsg.ConfigResourceTypeTopic, names, "min.insync.replicas"))
 	if err != nil {
-		return nil, nil, wrapError(err, "cannot read settings")
+		return nil, nil, nil, wrapError(err, "cannot read settings")
 	}
-	out = map[string]int{}
+	out, deleted = map[string]int{}, map[string]bool{}
 	for i, r := range resp.Resources {
 		err := ConfigsError(resp.Resources[i : i+1])
 		if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
 			denial = cmp.Or(denial, err)
+		} else if r.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+			deleted[r.ResourceName] = true
 		} else if err != nil {
-			return nil, nil, err
+			return nil, nil, nil, err
 		}
 		for _, entry := range r.Configs {
 			if entry.Value != nil {
@@ -32,7 +34,7 @@ func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[
 			}
 		}
 	}
-	return out, denial, nil
+	return out, deleted, denial, nil
 }
 
 // readMoveSettings sets Drained, DrainedKnown and ReassignmentRate. They stay zero if they cannot be read, because the user is

@@ -194,7 +194,7 @@ func (c *Cluster) readPartitions(ctx context.Context, newest kmsg.Requestor, s *
 	for _, t := range m.Topics {
 		names = append(names, *t.Topic)
 	}
-	minISR, denial, err := MinISRs(ctx, newest, names)
+	minISR, deleted, denial, err := MinISRs(ctx, newest, names)
 	if err != nil {
 		return err
 	}
@@ -205,6 +205,9 @@ func (c *Cluster) readPartitions(ctx context.Context, newest kmsg.Requestor, s *
 	}
 	maps.Copy(targets, later)
 	for _, t := range m.Topics {
+		if deleted[*t.Topic] { // since the same broker has listed it
+			continue
+		}
 		for _, p := range t.Partitions {
 			out := Partition{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR}
 			if move, ok := targets[protocol.TopicPartition{Topic: *t.Topic, Partition: p.Partition}]; ok {
