@@ -244,6 +244,27 @@ func TestWitnessComparesTopicIDs(t *testing.T) {
 	}
 }
 
+// The previous leader may have committed more than a new leader's high watermark shows, so a proof of the leadership is not enough.
+func TestEndNeedsAProofAndTheHighWatermarkOfTheEpoch(t *testing.T) {
+	m, p := steppedLeader(t, Options{}, 1, 2)
+	appendTo(t, p, "the previous leader may have committed this")
+	mustApply(t, m, command(1, 1, 7, 1, 1, 2))
+	c := m.BeginConfirmation(p)
+	if err := c.CheckEnd(p); err != ErrUnproven {
+		t.Errorf("without a proof: %v", err)
+	}
+	m.NextWitnessRequest(2).HandleResponse([]int32{7}, nil)
+	if err := c.CheckEnd(p); err != protocol.ErrOffsetNotAvailable {
+		t.Errorf("before the follower's fetch: %v", err)
+	}
+	if err := p.NoteFetch(7, FollowerFetch{Broker: 2, BrokerEpoch: -1, Offset: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.CheckEnd(p); err != nil {
+		t.Errorf("after the follower's fetch: %v", err)
+	}
+}
+
 // The controller begins an epoch when a follower fails, and writers wait just then. An error would make them write their records again.
 func TestLeadershipOutlastsAnEpochOnlyIfNoOtherLiesBetween(t *testing.T) {
 	for epoch, want := range map[int32]error{6: nil, 7: protocol.ErrNotLeaderOrFollower} {

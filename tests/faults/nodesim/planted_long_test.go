@@ -23,7 +23,7 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 				first = firstRepairSeed
 			case slices.Contains(bugsOfDamage, bug):
 				first = firstDamageSeed
-			case slices.Contains(bugsOfSyncs, bug):
+			case slices.Contains(bugsOfSyncs, bug), slices.Contains(bugsOfFullDisks, bug):
 				first = firstBlackoutSeed
 			}
 			for seed := first; seed < first+historiesPerBug; seed++ {

@@ -19,7 +19,7 @@ type plantedBug struct {
 }
 
 var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfSyncs, bugsOfProgress, bugsOfRareSequences, bugsChosenBlindly,
-	bugsOfDamage)
+	bugsOfDamage, bugsOfTransactions, bugsOfFullDisks, bugsOfCores)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
@@ -99,6 +99,31 @@ var bugsOfRareSequences = []plantedBug{
 	{"loads only the last batch of a producer", "idempotent", "log/producer_recall.go", "err := p.RecallBatches(",
 		"if BUG { return nil }; err := p.RecallBatches("},
 	{"commits the offsets of an aborted transaction", "exactly-once", "broker/group/coordinator.go", "committed: committed}", "committed: BUG || committed}"},
+}
+
+// bugsOfTransactions show records of open or aborted transactions to readers of committed records.
+var bugsOfTransactions = []plantedBug{
+	{"lets readers of committed records read open transactions", "exactly-once", "log/log.go", "if unstable := l.firstUnstable.Load(); unstable >= 0 &&",
+		"if unstable := l.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
+	{"forgets aborted transactions beside others", "exactly-once", "log/internal/index/txn.go", "t.LastOffset+1) >= upperBound\n",
+		"t.LastOffset+1) >= upperBound || BUG\n"},
+}
+
+// bugsOfFullDisks need a disk that fills between two writes. Histories with blackouts show them.
+var bugsOfFullDisks = []plantedBug{
+	{"forgets aborted transactions on a full disk", "exactly-once", "log/append.go", "x.AddPending(t)", "if !BUG { x.AddPending(t) }"},
+}
+
+// bugsOfCores are in the logic of uploads, confirmations, compaction and mirrors.
+var bugsOfCores = []plantedBug{
+	{"uploads no aborted transactions", "tiering", "internal/node/tiering/upload.go", "o.IndexPos = int64(len(w.object))",
+		"o.IndexPos = int64(len(w.object)); if BUG { w.index.aborted = nil }"},
+	{"ignores the later epoch of a witness", "offsets", confirmationFile, "case leaderEpoch > k.leaderEpoch:", "case !BUG && leaderEpoch > k.leaderEpoch:"},
+	{"trusts the high watermark of a new leader", "offsets", "replication/partition.go", "l.HighWatermark() >= p.epochStart.Load()",
+		"BUG || l.HighWatermark() >= p.epochStart.Load()"},
+	{"removes tombstones and markers by the clock alone", "compaction", "log/cleaner_hold.go", "if g.permit == nil {", "if BUG || g.permit == nil {"},
+	{"changes the state of a mirror within a leader epoch", "mirror", "metadata/controller/mirror_topics.go",
+		"for n, p := range t.Partitions {\n\t\trecords =", "for n, p := range t.Partitions {\n\t\tif BUG { break }; records ="},
 }
 
 // plantBugs returns the source files with all bugs in place, by their paths.

@@ -140,9 +140,20 @@ func (m *machine) beforeDiskOperation(op crashfs.Op) error {
 		time.Sleep(time.Until(m.someStallUntil))
 	}
 	time.Sleep(time.Until(m.hangsUntil))
-	if op.Grows && time.Now().Before(m.fullUntil) {
+	if op.Grows && (time.Now().Before(m.fullUntil) || m.lacksRoomForAbort(op)) {
 		m.node.hasFullDisks = true
 		return oneOf[error](syscall.ENOSPC, crashfs.Midway(syscall.ENOSPC))
 	}
 	return nil
+}
+
+// lacksRoomForAbort at times lets a disk be full for one entry of a transaction index, whose abort marker is already in the log. A disk
+// that is full for seconds hardly ever fills between these two writes. Only histories with blackouts have this fault.
+func (m *machine) lacksRoomForAbort(op crashfs.Op) bool {
+	w := m.site.world
+	isDue := w.HasBlackouts && w.hasFaults() && m.node.monitored != nil && strings.HasSuffix(op.Path, ".txnindex") && oneIn(4)
+	if isDue {
+		w.inject(fault{"no room for an abort", harmsNodes, func(*site) { w.note("FAULT the disk of %s is full for %s", m, op.Path) }}, m.site)
+	}
+	return isDue
 }
