@@ -36,6 +36,11 @@ func installApacheTests(c *peers.Cache) (p program, err error) {
 	if err := c.Kerberos(); err != nil {
 		return p, err
 	}
+	if *closedFlag { // the tests run without a network, and ZooKeeper comes with that release
+		if _, err := c.Jars(peers.Apache39OverZK.Version()); err != nil {
+			return p, err
+		}
+	}
 	libs, err := c.ApacheTests(apacheVersion)
 	if err != nil {
 		return p, err

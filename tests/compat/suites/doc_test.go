@@ -15,6 +15,6 @@
 // with the same properties. Calls on a broker object become requests where that is possible. A test that needs more is skipped, and
 // has to be on the list. To let more of them run, add a result in Fakes.java.
 //
-// kafka-go's suite needs port 9092, so it runs in a network namespace. The suites are installed from package registries
-// into BARNABAS_CACHE (see internal/testkit/peers).
+// Two suites run in a network namespace: kafka-go's needs port 9092, and one of Apache Kafka's tests connects to a private address that it
+// takes for unused. The suites are installed from package registries into BARNABAS_CACHE (see internal/testkit/peers).
 package suites

@@ -17,7 +17,7 @@ const (
 	resultsFile = "results.json"
 )
 
-// runInNamespace runs the job's subtest in a child process with its own network, where all ports are free.
+// runInNamespace runs the job's subtest in a child process with its own network, where all ports are free and no other machine exists.
 // The child reaches no package registry, so everything must be installed.
 func (j *job) runInNamespace() []result {
 	t := j.t

@@ -112,7 +112,7 @@ func (r *runner) testSuite(t *testing.T, s *suite) {
 	t.Logf("version %s; pass/fail/skip on Apache Kafka 3.9.2: %s, on 4.3.1: %s", s.version, s.apache39, s.apache43)
 	j.dir = workdir.New(t)
 	o := &outcome{list: j.list}
-	if s.port != 0 {
+	if s.port != 0 || (s.dialsOut && !r.sample) {
 		o.results = j.runInNamespace()
 	} else {
 		o.results = j.run()

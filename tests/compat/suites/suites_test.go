@@ -23,6 +23,7 @@ type suite struct {
 	config   map[string]string // of the broker, beside that of all tests
 	lanes    int               // how many brokers the suite runs against, side by side; one by default
 	noBroker bool              // the suite starts its brokers itself
+	dialsOut bool              // cases outside the sample connect to addresses that may belong to other machines
 	install  func(*peers.Cache) (program, error)
 	run      func(*job) ([]result, error)
 }
@@ -85,7 +86,7 @@ func allSuites() []*suite {
 			run: runLibrdkafka,
 		},
 		{
-			name: "apache-kafka", version: apacheVersion, noBroker: true, apache39: "-", apache43: "-",
+			name: "apache-kafka", version: apacheVersion, noBroker: true, dialsOut: true, apache39: "-", apache43: "-",
 			install: installApacheTests,
 			run:     runApacheTests,
 		},
