@@ -112,13 +112,12 @@ func exportedAPI(t *testing.T, folder string) map[string]string {
 // The module cannot import brokertest, so it repeats the types. A test can move between the two only while they stay the same.
 func TestGoModuleHasTheCallsOfBrokertest(t *testing.T) {
 	inProcess, module := exportedAPI(t, "brokertest"), exportedAPI(t, "testbroker")
-	_, table, _ := strings.Cut(read(t, guide), "| only `brokertest` has |")
-	table, _, _ = strings.Cut(table, "\n\n")
+	comment := read(t, "../../../testbroker/doc.go")
 	for _, name := range slices.Sorted(maps.Keys(inProcess)) {
 		declared, exists := module[name]
-		isListed := strings.Contains(table, "\n| `"+strings.TrimPrefix(name, "Broker.")+"` |")
+		isListed := strings.Contains(comment, "- There is no "+strings.TrimPrefix(name, "Broker.")+".")
 		if exists == isListed {
-			t.Errorf("%s must be either in testbroker, or in the guide's list of what only brokertest has", name)
+			t.Errorf("%s must be either in testbroker, or among the differences in its doc.go", name)
 		}
 		if exists && declared != inProcess[name] {
 			t.Errorf("%s is\n%s in testbroker, and\n%s in brokertest", name, declared, inProcess[name])
