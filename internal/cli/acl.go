@@ -154,10 +154,6 @@ lists the ACLs and asks for confirmation, unless --execute is given.`,
 					if !strings.EqualFold(e.ReadLine(), "y") {
 						return &session.Failure{What: "nothing was deleted", Advice: "--execute deletes without asking."}
 					}
-					// The user may have taken a long time to confirm, so start a new timeout.
-					var cancel context.CancelFunc
-					ctx, cancel = a.stepContext()
-					defer cancel()
 					plan.Warnings = nil
 				}
 				e.execute = true
