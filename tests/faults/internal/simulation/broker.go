@@ -56,9 +56,6 @@ type broker struct {
 	askingISR     bool
 	stopping      bool // a clean stop has begun
 	wantsShutdown bool // the clean stop has reached the controlled shutdown
-
-	endOffsets     []endOffsetRequest
-	askedWitnesses map[int32]bool // a request is under way
 }
 
 type versionWaiter struct {
@@ -90,7 +87,6 @@ func (b *broker) start() {
 	b.stopping, b.wantsShutdown = false, false
 	b.sources, b.connected, b.fetches = map[replication.Source]*source{}, nil, nil
 	b.streams, b.served = nil, nil
-	b.endOffsets, b.askedWitnesses = nil, map[int32]bool{}
 	b.ailed, b.needsRepair, b.disk.troubles.active = false, false, nil
 	b.learned = b.stored - b.world.rand.IntN(min(b.stored+1, 5)) // the rest comes from the leader
 	b.incarnation = c.newID()
@@ -99,7 +95,7 @@ func (b *broker) start() {
 	b.logs, err = log.OpenManager(context.Background(), log.ManagerOptions{
 		Dirs: c.dirs, NodeID: b.id, ClusterID: "simulated", NoBackground: true, RecoveryThreads: 1, MaxOpenSegments: 64,
 		FS: b.disk.open(), BootID: fmt.Sprint(b.boots), Now: b.clock, Rand: b.world.rand.Int64N, Logger: c.logger(b.id), Config: c.logConfig,
-		ConfigOf: func(string) *log.Config { return c.logConfig }, Cleaner: c.cleanerOptions(),
+		ConfigOf: func(string) *log.Config { return c.logConfig },
 	})
 	if err != nil {
 		b.world.fail("broker %d does not start: %v", b.id, err)
@@ -116,7 +112,6 @@ func (b *broker) start() {
 		HasEligibleReplicas: func() bool { return c.keepsEligible },
 		StreamTimeout:       streamTimeout, IsDemoted: b.isDemoted, NoBackground: true, Now: b.clock,
 	})
-	b.every(endOffsetInterval, b.askEndOffsets)
 	b.every(5*time.Second, b.disk.storage.SyncNames)
 	b.after(5*time.Second, b.logs.RunCheckpoint)
 	b.every(time.Second, b.logs.RunUrgent)
@@ -126,16 +121,10 @@ func (b *broker) start() {
 	b.every(20*time.Second, b.logs.RunCheckpoint)
 	b.every(10*time.Second, b.logs.RunStartCheckpoint)
 	b.every(5*time.Second, b.logs.RunRetention)
-	if c.logConfig.Compact {
-		b.after(b.world.between(0, 10*time.Second), b.compact)
-	}
 	b.every(c.replicaLagMax/4, func() {
 		b.replicas.RunTick()
 		b.follow() // what could not be started before may have been now
 	})
-	if c.mirrored != nil {
-		b.every(100*time.Millisecond, b.copyFromSource)
-	}
 	if c.tiered != nil {
 		b.startTiering()
 	}
@@ -198,7 +187,6 @@ func (b *broker) register() {
 		if !again {
 			b.apply(metadata.Diff(metadata.EmptyImage(), b.image()))
 			b.setAsideStrays()
-			b.abandonMoves()
 		}
 		b.assignDirs(b.heartbeat) // before the broker is unfenced, because leaders are elected then
 	})
@@ -306,15 +294,9 @@ func (b *broker) apply(d *metadata.Delta) {
 		b.world.logf("broker %d: %v action %d, leader %d, epoch %d.%d, replicas %v, in sync %v", b.id, c.TopicPartition, c.Action, c.Leader,
 			c.LeaderEpoch, c.PartitionEpoch, c.Replicas, c.ISR)
 	}
-	logConfig := *b.cluster.logConfig
-	logConfig.Mirror = d.After.Topic(topicName).IsMirror()
-	settingsOf := func(string) replication.TopicSettings {
-		return replication.TopicSettings{Log: &logConfig, MinInSyncReplicas: b.cluster.minInSync}
-	}
-	b.replicas.Apply(commands, settingsOf)
-	if b.cluster.mirrored != nil && len(d.Configs) > 0 {
-		b.replicas.Configure(settingsOf, topicName)
-	}
+	b.replicas.Apply(commands, func(string) replication.TopicSettings {
+		return replication.TopicSettings{Log: b.cluster.logConfig, MinInSyncReplicas: b.cluster.minInSync}
+	})
 	if slices.ContainsFunc(commands, func(c replication.Command) bool { return c.Action == replication.BecomeLeader }) {
 		b.hurryFollowers()
 	}
@@ -334,8 +316,6 @@ func (b *broker) afterEvent() {
 	b.completeFollowerFetches()
 	b.runStreams()
 	b.askISR()
-	b.completeEndOffsets()
-	b.askWitnesses()
 	b.cluster.checker.look(b)
 }
 

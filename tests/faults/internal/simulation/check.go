@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -35,10 +36,8 @@ type history struct {
 	offloaded      int64                    // records below this offset were in the object store when they left a log
 	checkedObjects []*metadata.RemoteObject // the entries of the remote log at its last check
 
-	removed      map[int64]bool // offsets that a log was seen to lack because of compaction
-	removedBelow int64          // one past the highest of them
-	hasJoined    []bool         // by broker: its replica has been in the ISR since it was assigned
-	hasSpareCopy bool           // see noteSpareCopy
+	hasJoined    []bool // by broker: its replica has been in the ISR since it was assigned
+	hasSpareCopy bool   // see noteSpareCopy
 }
 
 // recordID names a record that a producer made: the leader epoch in which it was written, CRC of its
@@ -74,7 +73,7 @@ func (k *checker) begin() {
 	brokers := len(k.cluster.brokers)
 	for n := range int32(partitions) {
 		k.histories = append(k.histories, &history{partition: n, leaders: map[int32]int32{}, newestEpoch: -1, replicas: make([]replicaCopy, brokers),
-			removed: map[int64]bool{}, hasJoined: make([]bool, brokers)})
+			hasJoined: make([]bool, brokers)})
 	}
 }
 
@@ -171,7 +170,7 @@ func (k *checker) readLog(h *history, l *log.Log, records []recordID) []recordID
 			k.fail("%v cannot be read from %d to %d: %v", l.Partition(), len(records), l.LogEndOffset(), err)
 		}
 		if len(b) == 0 { // the log ends in a gap
-			k.checkRemoved(h, int64(len(records)), l.LogEndOffset())
+			k.checkMissing(h, int64(len(records)), l.LogEndOffset())
 			records = append(records, h.committed[len(records):l.LogEndOffset()]...)
 		}
 		records = k.identify(h, b, int64(len(records)), records)
@@ -180,19 +179,19 @@ func (k *checker) readLog(h *history, l *log.Log, records []recordID) []recordID
 	return records
 }
 
-// identify appends the ids of the records in batches, from an offset on. Records that compaction has rightly removed count as there.
+// identify appends the ids of the records in batches, from an offset on. Records that may be missing count as there.
 func (k *checker) identify(h *history, batches []byte, from int64, records []recordID) []recordID {
 	for len(batches) > 0 {
 		header, data := k.firstBatch(batches)
 		batches = batches[len(data):]
 		if header.BaseOffset > from {
-			k.checkRemoved(h, from, header.BaseOffset)
+			k.checkMissing(h, from, header.BaseOffset)
 			records = append(records, h.committed[from:header.BaseOffset]...)
 			from = header.BaseOffset
 		}
-		sent := k.sentBatch(h, &header, data)
-		if sent.crc != header.CRC {
-			k.checkCompactedBatch(h, sent, data, &header)
+		sent := k.batches[header.CRC]
+		if sent == nil || !bytes.Equal(sent.bytes[crcPosition:], data[crcPosition:]) { // the leader sets the bytes before the checksum
+			k.fail("offset %d of partition %d has records that no producer sent", header.BaseOffset, h.partition)
 		}
 		for i := from - header.BaseOffset; i < int64(sent.count); i++ {
 			records = append(records, newRecordID(header.LeaderEpoch, sent.crc, i))
@@ -200,6 +199,15 @@ func (k *checker) identify(h *history, batches []byte, from int64, records []rec
 		}
 	}
 	return records
+}
+
+// checkMissing checks that the records from one offset up to another were deleted, or that an operator has accepted their loss.
+func (k *checker) checkMissing(h *history, from, to int64) {
+	for offset := max(from, h.deletable); offset < to; offset++ {
+		if !k.cluster.losses.isAccepted(h, offset) {
+			k.fail("offset %d of partition %d is missing", offset, h.partition)
+		}
+	}
 }
 
 // firstBatch returns the header and the bytes of the first of batches.
@@ -216,9 +224,9 @@ func (k *checker) firstBatch(batches []byte) (header protocol.RecordBatch, data 
 }
 
 // checkEpochs compares what a log says of its leader epochs with its records. Followers find out by it where
-// their logs part. A follower that has copied a compacted log cannot know where the epochs of removed records begin.
+// their logs part.
 func (k *checker) checkEpochs(b *broker, h *history, l *log.Log, records []recordID) {
-	known := max(h.deletable, h.removedBelow)
+	known := h.deletable
 	if !l.LeadsIn(l.LeaderEpoch()) {
 		known = max(known, h.offloaded) // only a leader uses the epochs of the copies
 	}
@@ -279,15 +287,7 @@ func (k *checker) commit(b *broker, h *history, r *replicaCopy, highWatermark in
 	}
 	k.leads(b, h, r.role.LeaderEpoch)
 	h.committed = append(h.committed, r.records[known:highWatermark]...)
-	if k.cluster.mirrored != nil {
-		k.cluster.mirrored.checkCommitted(h, known)
-	}
 	k.checkISR(h)
-}
-
-// readAgain makes the next look read a replica from its start. A copy of a compacted log lacks records that the checker has seen.
-func (k *checker) readAgain(b *broker, partition int32) {
-	k.histories[partition].replicas[b.index].life = -1
 }
 
 // commitLast takes in what a leader has committed in the step in which its log has failed. Its followers may hear of that.
@@ -310,9 +310,6 @@ func (k *checker) leads(b *broker, h *history, leaderEpoch int32) {
 // acknowledge checks the acknowledgement that a producer with acks=all gets.
 func (k *checker) acknowledge(b *broker, p *replication.Partition, sent *batch, info *log.AppendInfo) {
 	k.look(b)
-	if t := sent.transaction; t != nil && !sent.isMarker && sent.sequence == 0 {
-		t.firstTopics[p.Partition] = p.TopicID
-	}
 	if p.TopicID != k.topic {
 		return
 	}
@@ -481,15 +478,33 @@ func (k *checker) checkReplica(b *broker, h *history) {
 	if records := k.readLog(h, l, nil); !slices.Equal(records, h.committed) || l.HighWatermark() != l.LogEndOffset() {
 		k.fail("broker %d has %d records in partition %d, high watermark %d; %d are committed", b.id, len(records), h.partition, l.HighWatermark(), len(h.committed))
 	}
-	k.checkTransactions(b, p, l)
-	if k.cluster.logConfig.Compact {
-		k.checkFinalValues(b, h, l)
+	k.checkReadable(b, p, l)
+}
+
+// checkReadable reads a whole log as a consumer does, also the part that only the object store has.
+func (k *checker) checkReadable(b *broker, p *replication.Partition, l *log.Log) {
+	for offset := l.LogStartOffset(); offset < l.HighWatermark(); {
+		data, err := k.cluster.readForClient(l, offset)
+		if err != nil {
+			k.fail("%v cannot be read from offset %d: %v", l.Partition(), offset, err)
+		}
+		if data.Region.Size() == 0 && k.cluster.losses != nil { // the partition ends with an accepted loss
+			k.checkMissing(k.histories[p.Partition], offset, l.HighWatermark())
+			return
+		}
+		batches, err := data.Region.AppendOpened(nil)
+		data.Region.Release()
+		if err != nil || data.NextOffset == offset {
+			k.fail("%v cannot be read from offset %d: %v", l.Partition(), offset, err)
+		}
+		k.read(b, p, offset, batches)
+		offset = data.NextOffset
 	}
 }
 
 // checkSequences finds lost and repeated batches of idempotent producers.
 func (k *checker) checkSequences(h *history) {
-	next, transactions := make([]int32, producers), make([]*transaction, producers)
+	next := make([]int32, producers)
 	if k.cluster.topics > 0 {
 		for i := range next {
 			next[i] = -1 // the first batches may have gone to the topic before, whose leader had not heard of its end
@@ -497,13 +512,7 @@ func (k *checker) checkSequences(h *history) {
 	}
 	for offset := 0; offset < len(h.committed); {
 		b := k.batches[h.committed[offset].crc()]
-		if b.producer.idempotent && b.topics == k.cluster.topics && !b.isMarker {
-			if b.transaction != transactions[b.producer.number] {
-				transactions[b.producer.number], next[b.producer.number] = b.transaction, 0 // each has an epoch of its own
-				if first := b.transaction.firstTopics[h.partition]; !first.IsZero() && first != k.topic {
-					next[b.producer.number] = -1
-				}
-			}
+		if b.producer.idempotent && b.topics == k.cluster.topics {
 			if expected := next[b.producer.number]; expected >= 0 && b.sequence != expected {
 				k.fail("partition %d has sequence %d of producer %d at offset %d instead of %d",
 					h.partition, b.sequence, b.producer.number, offset, next[b.producer.number])

@@ -19,15 +19,11 @@ type producer struct {
 	number     int
 	idempotent bool
 	acks       int16
-	// transactional producers send their batches in transactions, one after the other.
-	transactional bool
-	transaction   *transaction // the open one, or nil
-	epoch         int16        // of the newest transaction
-	sequences     [partitions]int32
-	leaders       [partitions]int32 // as far as it knows; 0 if it does not
-	topics        int               // Cluster.topics when it began to count sequences
-	stopping      bool
-	sending       *batch // nil between two
+	sequences  [partitions]int32
+	leaders    [partitions]int32 // as far as it knows; 0 if it does not
+	topics     int               // Cluster.topics when it began to count sequences
+	stopping   bool
+	sending    *batch // nil between two
 }
 
 // batch is what a producer sends.
@@ -35,15 +31,11 @@ type batch struct {
 	producer  *producer
 	partition int32
 	bytes     []byte
-	records   []protocol.Record // nil in a marker
 	count     int32
 	sequence  int32
 	crc       uint32
 	attempts  int
 	topics    int // Cluster.topics when it was made
-
-	transaction *transaction // that it belongs to, or nil
-	isMarker    bool         // that ends the transaction in the partition
 }
 
 const (
@@ -56,7 +48,6 @@ func newProducer(c *Cluster, index, number int) *producer {
 	if number == 0 && c.world.chance(2) {
 		p.acks = 1
 	}
-	p.transactional = number == producers-1
 	return p
 }
 
@@ -65,16 +56,9 @@ func (p *producer) start() { p.after(p.world.between(0, 50*time.Millisecond), p.
 func (p *producer) produce() {
 	w := p.world
 	if p.topics != p.cluster.topics {
-		if p.transaction == nil {
-			p.topics, p.sequences = p.cluster.topics, [partitions]int32{}
-		} else if p.transaction.outcome == open {
-			p.transaction.outcome = aborted // its batches may have come to the new topic
-		}
+		p.topics, p.sequences = p.cluster.topics, [partitions]int32{}
 	}
-	if p.stopping && p.transaction == nil {
-		return
-	}
-	if p.transactional && !p.inTransaction() {
+	if p.stopping {
 		return
 	}
 	b := &batch{producer: p, partition: w.rand.Int32N(partitions), count: 1 + w.rand.Int32N(3), topics: p.topics}
@@ -84,18 +68,13 @@ func (p *producer) produce() {
 		p.sequences[b.partition] += b.count
 		opts.Producer = &protocol.Producer{ID: p.id(), BaseSequence: b.sequence}
 	}
-	if t := p.transaction; t != nil {
-		b.transaction, opts.Transactional, opts.Producer.Epoch = t, true, t.epoch
-		t.partitions[b.partition] = true
-	}
 	records := make([]protocol.Record, b.count)
 	for i := range records {
 		value := make([]byte, 8, 8+60)
 		binary.BigEndian.PutUint64(value, w.count<<8+uint64(i))
 		records[i] = protocol.Record{Offset: int64(i), Timestamp: epoch.UnixMilli(), Value: value[:8+w.rand.IntN(60)]}
-		p.cluster.chooseKey(&records[i])
 	}
-	for b.records = records; ; records[0].Value = append(records[0].Value, 0) {
+	for ; ; records[0].Value = append(records[0].Value, 0) {
 		var err error
 		if b.bytes, err = protocol.AppendBatch(nil, opts, records...); err != nil {
 			w.fail("%v", err)
@@ -111,12 +90,6 @@ func (p *producer) produce() {
 func (p *producer) id() int64 { return int64(p.topics*producers + p.number) }
 
 func (p *producer) send(b *batch) {
-	if m := p.cluster.mirrored; m != nil && !m.hasMoved {
-		m.write(b)
-		p.sending = nil
-		p.after(p.world.between(0, 100*time.Millisecond), p.produce)
-		return
-	}
 	b.attempts++
 	leader := p.leaders[b.partition]
 	if leader == 0 {
@@ -146,7 +119,7 @@ func (p *producer) send(b *batch) {
 }
 
 func (p *producer) retry(b *batch) {
-	if (!p.idempotent && b.attempts >= maxAttempts) || (b.topics != p.cluster.topics && !b.isMarker) {
+	if (!p.idempotent && b.attempts >= maxAttempts) || b.topics != p.cluster.topics {
 		p.sending = nil
 		p.after(0, p.produce)
 		return
@@ -181,14 +154,7 @@ func (b *broker) produce(batch *batch, done func(offset int64, err error)) {
 		done(-1, protocol.ErrUnknownTopicOrPartition)
 		return
 	}
-	options := log.AppendOptions{LeaderEpoch: -1, RequestVersion: 9}
-	if batch.isMarker {
-		options.Origin = log.OriginCoordinator
-	} else if batch.transaction != nil && batch.transaction.outcome != open { // brokers ask the coordinator (KIP-890)
-		done(-1, protocol.ErrInvalidTxnState)
-		return
-	}
-	info, err := p.Append(slices.Clone(batch.bytes), batch.producer.acks, options)
+	info, err := p.Append(slices.Clone(batch.bytes), batch.producer.acks, log.AppendOptions{LeaderEpoch: -1, RequestVersion: 9})
 	if err != nil {
 		b.cluster.checker.checkRejection(b, p, batch, err)
 		done(-1, err)
@@ -217,13 +183,12 @@ type consumer struct {
 	cluster   *Cluster
 	partition int32
 	offset    int64
-	committed bool              // it reads committed records only
 	topics    int               // Cluster.topics when it began to read
 	done      [partitions]int64 // the furthest offset
 }
 
 func newConsumer(c *Cluster, index int) *consumer {
-	return &consumer{host: host{world: c.world, index: index, life: 1, up: true}, cluster: c, committed: index%2 == 0}
+	return &consumer{host: host{world: c.world, index: index, life: 1, up: true}, cluster: c}
 }
 
 func (c *consumer) start() { c.after(c.world.between(0, time.Second), c.consume) }
@@ -251,7 +216,7 @@ func (c *consumer) consume() {
 	}
 	offset := c.offset
 	call(c.cluster.network, &c.host, &to.host, 2*time.Second, func(reply func(response)) {
-		records, next, err := to.consume(c.partition, offset, c.committed)
+		records, next, err := to.consume(c.partition, offset)
 		reply(response{records: records, next: next, err: err})
 	}, func(a response, err error) {
 		var outside *log.OffsetOutOfRangeError
@@ -279,7 +244,7 @@ func (c *consumer) consume() {
 }
 
 // consume is the handler of consumers' Fetch requests.
-func (b *broker) consume(partition int32, offset int64, committed bool) (records []byte, next int64, err error) {
+func (b *broker) consume(partition int32, offset int64) (records []byte, next int64, err error) {
 	if !b.serving {
 		return nil, 0, errNoResponse
 	}
@@ -291,11 +256,7 @@ func (b *broker) consume(partition int32, offset int64, committed bool) (records
 	if err != nil {
 		return nil, 0, err
 	}
-	upTo := log.UpToHighWatermark
-	if committed {
-		upTo = log.UpToLastStable
-	}
-	data, err := b.cluster.readForClient(l, offset, upTo)
+	data, err := b.cluster.readForClient(l, offset)
 	if k := b.cluster.checker; errors.Is(err, protocol.ErrOffsetOutOfRange) && p.TopicID == k.topic &&
 		offset >= k.histories[partition].deletable && offset <= l.LogEndOffset() {
 		k.fail("broker %d says that offset %d of partition %d is deleted", b.id, offset, partition)
@@ -307,9 +268,6 @@ func (b *broker) consume(partition int32, offset int64, committed bool) (records
 	if data.Region.Size() > 0 {
 		records, err = data.Region.AppendOpened(nil)
 		b.cluster.checker.read(b, p, offset, records)
-		if committed {
-			b.cluster.checker.readCommitted(b, p, records, data.AbortedTransactions)
-		}
 	}
 	return records, data.NextOffset, err
 }

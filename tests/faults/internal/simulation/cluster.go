@@ -24,10 +24,9 @@ type Cluster struct {
 	consumers []*consumer
 	checker   *checker
 	faults    *faults
-	tiered    *tiered   // nil unless the topic is tiered
-	mirrored  *mirrored // nil unless the topic begins as a mirror
-	gray      *gray     // nil unless the history has gray failures
-	losses    *losses   // nil unless the bucket has accidents
+	tiered    *tiered // nil unless the topic is tiered
+	gray      *gray   // nil unless the history has gray failures
+	losses    *losses // nil unless the bucket has accidents
 
 	// Settings, which the seed chooses.
 	hasRack       bool // the fencing of a follower begins a leader epoch
@@ -41,9 +40,6 @@ type Cluster struct {
 	usesStreams   bool
 	dirs          []string     // of each broker
 	operatorKeys  *keys.Source // nil unless objects are sealed
-
-	hidesCompaction bool     // brokers do not report how far they have compacted, like Apache Kafka
-	writtenKeys     [][]byte // of all records so far
 
 	topics   int    // how often the topic has been deleted
 	ids      uint64 // given out
@@ -60,7 +56,6 @@ const (
 
 	rackEvery            = 3  // the multiples of this seed have a rack
 	tieredEvery          = 5  // the multiples of this seed have tiered storage
-	mirroredEvery        = 7  // most other multiples of this one have a mirror
 	withoutEligibleEvery = 11 // the multiples of this one have no eligible leader replicas
 	grayEvery            = 13 // the multiples of this one have gray failures
 )
@@ -73,7 +68,6 @@ type Result struct {
 	Events    uint64
 	Time      time.Duration // that passed in the simulation
 	Committed int           // records
-	Compacted int           // records that a log was seen to lack because of compaction
 	Elections int
 	CatchUps  int            // requests of catch-up fetchers
 	Frames    int            // that leaders have sent on replica streams
@@ -92,8 +86,6 @@ func Run(seed uint64, trace func(line string)) Result {
 		if w.chance(3) {
 			w.after(w.between(faultTime/8, faultTime/2), c.tiered.takeOver)
 		}
-	} else if seed%mirroredEvery == 0 && c.logConfig.Durable == log.DurableOff {
-		c.mirrored = newMirrored(c)
 	}
 	if seed%grayEvery == 0 {
 		c.gray = newGray(c)
@@ -109,7 +101,6 @@ func (c *Cluster) runToResult(seed uint64) (result Result) {
 		result.Frames = c.frames
 		for _, h := range c.checker.histories {
 			result.Committed += len(h.committed)
-			result.Compacted += len(h.removed)
 		}
 		if broken := recover(); broken != nil {
 			v, ok := broken.(violation)
@@ -132,10 +123,6 @@ func newCluster(w *world, isEncrypted bool) *Cluster {
 	c.logConfig.RetentionAge = -1
 	if w.chance(4) {
 		c.logConfig.Durable = log.DurableOn
-	}
-	if w.chance(3) {
-		c.logConfig.Compact, c.logConfig.MinDirtyRatio = true, 0.1
-		c.logConfig.DeleteRetention, c.hidesCompaction = w.between(0, 2*time.Second), w.chance(4)
 	}
 	if isEncrypted {
 		c.logConfig.Cipher, c.logConfig.SealedOnly = keys.NewCipher("records", keys.New()), true
@@ -263,10 +250,6 @@ func (c *Cluster) allServe() bool {
 func (c *Cluster) ensureTopic() {
 	c.world.after(500*time.Millisecond, c.ensureTopic)
 	b := c.brokers[c.world.rand.IntN(len(c.brokers))]
-	if c.isMirror() && b.serving && b.up {
-		c.mirrored.operate(b)
-		return
-	}
 	if c.quorum.newest().Topic(topicName) != nil || !b.serving || !b.up {
 		return
 	}

@@ -43,7 +43,7 @@ func (k *checker) noteSpareCopy(h *history) {
 	c, p := k.cluster, k.partition(h.partition)
 	images := c.quorum.images
 	before := images[len(images)-2].Partition(protocol.TopicPartition{Topic: topicName, Partition: h.partition})
-	isPromised := c.keepsEligible && c.minInSync >= 2 && !c.quorum.newest().Topic(topicName).IsMirror()
+	isPromised := c.keepsEligible && c.minInSync >= 2
 	isHarmed := slices.ContainsFunc(c.brokers, func(b *broker) bool { return b.lossy || b.ailed })
 	switch {
 	case p == nil, !isPromised, isHarmed:

@@ -43,7 +43,6 @@ var allFaults = []fault{
 	{"clock jump", (*faults).moveClock},
 	{"reassignment", (*faults).reassign},
 	{"cancelled reassignment", (*faults).cancelReassignment},
-	{"move between directories", (*faults).moveLog},
 	{"topic deletion", (*faults).deleteTopic},
 	{"deletion of records", (*faults).deleteRecords},
 	{"broken disk", (*faults).failDisk},
@@ -65,9 +64,6 @@ func newFaults(c *Cluster) *faults {
 }
 
 func (f *faults) start() {
-	if f.cluster.logConfig.Compact {
-		f.kinds = append(f.kinds, fault{name: "long absence", make: (*faults).stayOffline})
-	}
 	if f.cluster.gray != nil {
 		f.cluster.gray.start()
 	}
@@ -400,11 +396,7 @@ func (f *faults) alterAssignment(replicas []int32) bool {
 	if b == nil {
 		return false
 	}
-	b.reassign(b.world.rand.Int32N(partitions), replicas)
-	return true
-}
-
-func (b *broker) reassign(partition int32, replicas []int32) {
+	partition := b.world.rand.Int32N(partitions)
 	r := metadata.Reassignment{TopicPartition: protocol.TopicPartition{Topic: topicName, Partition: partition}, Replicas: replicas}
 	command(b, 5*time.Second, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, []metadata.PartitionResult, error) {
 		records, results := c.AlterPartitionReassignments(m, metadata.AlterReassignments{Reassignments: []metadata.Reassignment{r}})
@@ -412,13 +404,11 @@ func (b *broker) reassign(partition int32, replicas []int32) {
 	}, func(results []metadata.PartitionResult, err error) {
 		b.world.logf("reassignment to %v: %v, %v", replicas, results, err)
 	})
+	return true
 }
 
 // deleteTopic makes an end to the topic, which is soon created again under its name.
 func (f *faults) deleteTopic() bool {
-	if f.cluster.isMirror() {
-		return false
-	}
 	b := f.victim()
 	if b == nil || !b.world.chance(3) {
 		return false
@@ -434,9 +424,6 @@ func (f *faults) deleteTopic() bool {
 
 // deleteRecords deletes up to any committed record, which may be in the middle of a batch. It is what DeleteRecords does at the leader.
 func (f *faults) deleteRecords() bool {
-	if f.cluster.isMirror() {
-		return false
-	}
 	h := f.cluster.checker.histories[f.cluster.world.rand.IntN(partitions)]
 	state := f.cluster.checker.partition(h.partition)
 	if state == nil || state.Leader == metadata.NoLeader || !f.cluster.broker(state.Leader).up {

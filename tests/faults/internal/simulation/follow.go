@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,7 +38,6 @@ func (b *broker) fetchFrom(id replication.Source) {
 		return
 	}
 	s.turn++
-	b.connected = nil // it may be one of the cleaner
 	r, until, err := b.replicas.NextFetch(id)
 	if b.connected != nil {
 		s.conn, b.connected = b.connected, nil
@@ -64,7 +64,6 @@ func (b *broker) fetchFrom(id replication.Source) {
 		}
 	}, func(response *kmsg.FetchResponse, err error) {
 		at := b.replicas.HandleFetchResponse(id, response, err)
-		b.cluster.faults.interruptRefill(b, leader)
 		b.after(at.Sub(b.clock()), func() {
 			s.busy = false
 			b.fetchFrom(id)
@@ -107,6 +106,11 @@ func (c *connection) Close() error { c.closed = true; return nil }
 
 // Fetch is not called: see broker.fetchFrom.
 func (c *connection) Fetch(context.Context, *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// DescribeCompaction is not called, because the topic is not compacted.
+func (c *connection) DescribeCompaction(context.Context, metadata.CompactionRequest) ([]metadata.ReplicaCompaction, error) {
 	return nil, errors.ErrUnsupported
 }
 

@@ -22,8 +22,6 @@ func (b plantedBug) historiesFlag() string {
 	switch kind, _, _ := strings.Cut(b.name, ":"); kind {
 	case "tiering":
 		return fmt.Sprintf("-step=%d", tieredEvery)
-	case "mirror":
-		return fmt.Sprintf("-step=%d", mirroredEvery)
 	case "verdicts":
 		return fmt.Sprintf("-step=%d", grayEvery)
 	case "operators":

@@ -33,10 +33,6 @@ var plantedBugs = []plantedBug{
 		"replication/durable.go", "metadata.MirrorSwitching:\n		return true\n", "metadata.MirrorSwitching:\n		return !BUG\n"},
 	{"lets a replica join the ISR before it has synced", "replication/durable.go", "		return !lacksCommitted &&", "		return !BUG && !lacksCommitted &&"},
 
-	// Confirmations of leaderships.
-	{"confirmation: ignores a later epoch", "replication/confirmation.go", "case leaderEpoch > k.leaderEpoch:", "case !BUG && leaderEpoch > k.leaderEpoch:"},
-	{"confirmation: trusts the high watermark of a new leader", "replication/confirmation.go", "if !p.IsCaughtUp() {", "if !BUG && !p.IsCaughtUp() {"},
-
 	// Replica streams.
 	{"stream: counts what it has sent as copied", "replication/stream_read.go", "		sub.next.Store(data.NextOffset)\n",
 		"		sub.next.Store(data.NextOffset)\n		if BUG {\n			sent := sub.asked\n			sent.Offset = data.NextOffset\n			s.acknowledge(sub, &sent, s.sentAt)\n		}\n"},
@@ -118,7 +114,6 @@ var plantedBugs = []plantedBug{
 
 	// A disk that is full for seconds.
 	{"rejects records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
-	{"forgets aborted transactions on a full disk", "log/append.go", "		x.AddPending(t)\n", "		if !BUG {\n			x.AddPending(t)\n		}\n"},
 
 	// DeleteRecords.
 	{"does not follow after a deletion inside a batch", "log/append.go", "	if early.First < sourceStart ||",
@@ -131,8 +126,6 @@ var plantedBugs = []plantedBug{
 		"o.Cut(seen, to)); err != nil && !BUG {"},
 	{"tiering: commits a merged segment at once", "internal/node/tiering/maintain.go", "			if m.hasPassed(s.VerifyDelay, p.pending.since) {",
 		"			if BUG {\n				p.pending.written = nil\n			}\n			if BUG || m.hasPassed(s.VerifyDelay, p.pending.since) {"},
-	{"tiering: uploads no aborted transactions", "internal/node/tiering/upload.go", "	o.IndexPos = int64(len(w.object))\n",
-		"	o.IndexPos = int64(len(w.object))\n	if BUG {\n		w.index.aborted = nil\n	}\n"},
 	{"tiering: commits an object that a sweep may have deleted",
 		"metadata/controller/remote_logs.go", "id.Round < bucket.Floor\n", "id.Round < bucket.Floor && !BUG\n"},
 	{"tiering: sweeps uploads that are under way", "internal/node/tiering/sweep.go", "&& o.id.Round >= r.floor\n", "&& o.id.Round >= r.floor && !BUG\n"},
@@ -161,18 +154,6 @@ var plantedBugs = []plantedBug{
 	{"losses: takes a superseded segment", "internal/node/tiering/salvage.go", "return epoch == last.LeaderEpoch", "return epoch == last.LeaderEpoch || BUG"},
 	{"losses: takes no segment from before a takeover", "internal/node/tiering/salvage.go", "if h.ancestor == ancestor {", "if h.ancestor == ancestor && !BUG {"},
 	{"losses: sweeps a partition that lacks objects", "internal/node/tiering/sweep.go", "	case r.hasLoss:", "	case r.hasLoss && !BUG:"},
-
-	// Compaction.
-	{"removes tombstones and markers by the clock alone", "log/cleaner_hold.go", "	if g.permit == nil {", "	if g.permit == nil || BUG {"},
-
-	// Mirrors.
-	{"mirror: changes its state within a leader epoch", "metadata/controller/mirror_topics.go", "	for n, p := range t.Partitions {\n		records =",
-		"	for n, p := range t.Partitions {\n		if BUG {\n			break\n		}\n		records ="},
-
-	// Transactions.
-	{"forgets aborted transactions beside others", "log/internal/index/txn.go", "t.LastOffset+1) >= upperBound\n", "t.LastOffset+1) >= upperBound || BUG\n"},
-	{"lets readers of committed records read open transactions", "log/log.go", "if unstable := l.firstUnstable.Load(); unstable >= 0 &&",
-		"if unstable := l.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
 }
 
 // plantBugs returns the source files with all bugs in place, by their paths.

@@ -65,7 +65,6 @@ func checkHistories(t *testing.T, count int) {
 		total.Events += r.Events
 		total.Time += r.Time
 		total.Committed += r.Committed
-		total.Compacted += r.Compacted
 		total.Elections += r.Elections
 		total.CatchUps += r.CatchUps
 		total.Frames += r.Frames
@@ -73,8 +72,8 @@ func checkHistories(t *testing.T, count int) {
 			total.Faults[kind] += count
 		}
 	}
-	t.Logf("%v simulated, %d events, %d records committed, %d compacted, %d elections, %d catch-up fetches, %d frames, faults: %v",
-		total.Time, total.Events, total.Committed, total.Compacted, total.Elections, total.CatchUps, total.Frames, total.Faults)
+	t.Logf("%v simulated, %d events, %d records committed, %d elections, %d catch-up fetches, %d frames, faults: %v",
+		total.Time, total.Events, total.Committed, total.Elections, total.CatchUps, total.Frames, total.Faults)
 }
 
 // Whatever operators do, no broker deletes the last copy of a record, and no consumer skips one.

@@ -39,7 +39,7 @@ var tieringSettings = tiering.Settings{
 }
 
 func newTiered(c *Cluster) *tiered {
-	c.logConfig.Compact, c.logConfig.RemoteStorage = false, true
+	c.logConfig.RemoteStorage = true
 	c.logConfig.LocalRetentionAge, c.logConfig.LocalRetentionSize = -1, c.world.rand.Int64N(3)*1000
 	if c.world.chance(2) { // it deletes nothing here, but keeps merged segments small, so that manifests are written
 		c.logConfig.RetentionAge = 0
@@ -177,9 +177,9 @@ func (b *broker) deleteRemoteRecords(p *replication.Partition, offset int64) {
 }
 
 // readForClient reads, and waits for the downloads.
-func (c *Cluster) readForClient(l *log.Log, offset int64, upTo log.UpTo) (log.FetchData, error) {
+func (c *Cluster) readForClient(l *log.Log, offset int64) (log.FetchData, error) {
 	for {
-		data, err := l.ReadForClient(offset, 4000, upTo, true, "")
+		data, err := l.ReadForClient(offset, 4000, log.UpToHighWatermark, true, "")
 		if c.tiered != nil { // a read can begin downloads although it fails, or returns no record
 			synctest.Wait()
 		}
