@@ -338,13 +338,6 @@ type WitnessRequest struct {
 	claims  [][]*claim // for each element of Leaderships, the claims that wait for it
 }
 
-// AwaitedWitnesses returns the witnesses for which NextWitnessRequest may have a request, in ascending order.
-func (m *Manager) AwaitedWitnesses() []int32 {
-	m.confirmations.mu.Lock()
-	defer m.confirmations.mu.Unlock()
-	return slices.Sorted(maps.Keys(m.confirmations.pending))
-}
-
 // NextWitnessRequest returns one request for all undecided claims that are queued for a witness, or nil if there are none. The
 // caller sends it, and then calls [WitnessRequest.HandleResponse].
 func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
