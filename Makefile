@@ -59,7 +59,8 @@ RACE := -race -gcflags=github.com/hashicorp/raft=-race=false -gcflags=github.com
 RACE_ENV := CGO_ENABLED=1 GOEXPERIMENT=nosizespecializedmalloc
 RACE     += '-exec=env -u GOEXPERIMENT'
 
-RACE_FOLDERS  := acl auth broker log metadata protocol replication zkstore internal/node/mirror internal/node/tiering
+# The detector makes tests several times slower, so tier 2 has only these packages. The nightly workflow has all.
+RACE_FOLDERS  := auth broker/integration broker/network broker/roundtrips metadata/raftstore replication zkstore
 RACE_PACKAGES := $(RACE_FOLDERS:%=./%/...)
 
 # With -short, the tests of random histories take smaller samples than in make test. With the tag invariants, no panic of a decoder is recovered.

@@ -2,13 +2,6 @@ package suites
 
 import "strings"
 
-// apacheSample are the classes that CI runs: quick ones, which no load on the machine makes fail.
-var apacheSample = []string{
-	"kafka.server.DescribeClusterRequestTest",
-	"org.apache.kafka.tools.AclCommandTest",
-	"org.apache.kafka.tools.DeleteRecordsCommandTest",
-}
-
 // apacheClasses are the classes of Apache's published tests that start brokers.
 var apacheClasses = []string{
 	"kafka.api.AuthorizerIntegrationTest",

@@ -54,7 +54,7 @@ func installApacheTests(c *peers.Cache) (p program, err error) {
 	return p, err
 }
 
-// runApacheTests runs the classes, or those of the sample. What failed and is not listed runs a second time, alone, because many tests
+// runApacheTests runs the classes. What failed and is not listed runs a second time, alone, because many tests
 // wait only some seconds for what they expect.
 func runApacheTests(j *job) ([]result, error) {
 	if j.kind.IsApache() && j.kind.Version() != apacheVersion {
@@ -69,11 +69,7 @@ func runApacheTests(j *job) ([]result, error) {
 		j.ensemble = ensemble.Connect()
 	}
 	ctx := j.t.Context()
-	classes := apacheClasses
-	if j.sample {
-		classes = apacheSample
-	}
-	classes = slices.DeleteFunc(slices.Clone(classes), func(class string) bool {
+	classes := slices.DeleteFunc(slices.Clone(apacheClasses), func(class string) bool {
 		name := simpleName(class)
 		return !j.wanted.MatchString(name) && !strings.Contains(j.wanted.String(), name)
 	})

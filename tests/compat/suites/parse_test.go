@@ -196,9 +196,4 @@ func TestTheClassesOfApachesTestsHaveDifferentNames(t *testing.T) {
 		}
 		seen[simpleName(class)] = class
 	}
-	for _, class := range apacheSample {
-		if seen[simpleName(class)] != class {
-			t.Errorf("the sample has %s, which is not among all classes", class)
-		}
-	}
 }

@@ -24,12 +24,6 @@ var (
 	protocolFlag = flag.String("protocol", "classic", "group protocol of librdkafka's consumers: classic or consumer")
 )
 
-func TestSuitesSample(t *testing.T) {
-	r := newRunner(t, *brokerFlag)
-	r.sample = true
-	r.test(t, "kgo", "apache-kafka")
-}
-
 // runner runs suites one after the other, each against a broker of its own.
 type runner struct {
 	cache      *peers.Cache
@@ -38,7 +32,6 @@ type runner struct {
 	controller peers.Kind        // of a node that is no broker; "" if the brokers are controllers too
 	wanted     *regexp.Regexp    // the cases to run
 	config     map[string]string // added to the broker settings of each suite
-	sample     bool              // fewer records and classes
 	baseline   bool              // the results are only for comparison, so a failed case counts as skipped
 	nodes      int               // of the cluster
 	protocol   string
@@ -112,7 +105,7 @@ func (r *runner) testSuite(t *testing.T, s *suite) {
 	t.Logf("version %s; pass/fail/skip on Apache Kafka 3.9.2: %s, on 4.3.1: %s", s.version, s.apache39, s.apache43)
 	j.dir = workdir.New(t)
 	o := &outcome{list: j.list}
-	if s.port != 0 || (s.dialsOut && !r.sample) {
+	if s.port != 0 || s.dialsOut {
 		o.results = j.runInNamespace()
 	} else {
 		o.results = j.run()

@@ -23,7 +23,7 @@ type suite struct {
 	config   map[string]string // of the broker, beside that of all tests
 	lanes    int               // how many brokers the suite runs against, side by side; one by default
 	noBroker bool              // the suite starts its brokers itself
-	dialsOut bool              // cases outside the sample connect to addresses that may belong to other machines
+	dialsOut bool              // some cases connect to addresses that may belong to other machines
 	install  func(*peers.Cache) (program, error)
 	run      func(*job) ([]result, error)
 }
@@ -102,10 +102,7 @@ func runKgo(j *job) ([]result, error) {
 	if err := j.createSCRAMUser("adminscram", "admin-secret-256"); err != nil {
 		return nil, err
 	}
-	records := 50_000
-	if j.sample {
-		records = 5_000
-	}
+	const records = 50_000
 	return j.testProgram("kgo.log", time.Duration(j.nodes)*15*time.Minute, []string{
 		fmt.Sprintf("KGO_TEST_SCRAM_SEEDS=127.0.0.1:%d", j.saslPort), "KGO_TEST_SCRAM=adminscram:admin-secret-256:256",
 		"KGO_SEEDS=" + j.addr, fmt.Sprint("KGO_TEST_RF=", j.nodes), fmt.Sprint("KGO_TEST_RECORDS=", records), "KGO_TEST_STABLE_FETCH=true",

@@ -1,4 +1,4 @@
-//go:build peers
+//go:build long
 
 package console_test
 

@@ -1,6 +1,6 @@
-//go:build peers
+//go:build long
 
-package kraft_test
+package zookeeper_test
 
 import (
 	"testing"
@@ -13,7 +13,7 @@ import (
 
 func TestRollbackAfterPowerCutLosesNoRecord(t *testing.T) {
 	tools.Need(t, "java", "mvn")
-	nodes := cluster.Start(t, cluster.Options{Brokers: 1, Controllers: 1, ControllerKind: peers.Kind(*apache), JVM: mixed.JVM,
-		Config: map[string]string{"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}})
-	mixed.NewChecker(t, nodes).CheckRollbackAfterPowerCut(peers.Kind(*apache))
+	nodes := cluster.Start(t, cluster.Options{Brokers: 1, ZooKeeper: true, JVM: mixed.JVM,
+		Config: map[string]string{"zookeeper.session.timeout.ms": "6000"}})
+	mixed.NewChecker(t, nodes).CheckRollbackAfterPowerCut(peers.Apache39OverZK)
 }
