@@ -50,7 +50,6 @@ func newRecordID(leaderEpoch int32, crc uint32, i int64) recordID {
 
 func (r recordID) leaderEpoch() int32 { return int32(r >> 40) }
 func (r recordID) crc() uint32        { return uint32(r >> 8) }
-func (r recordID) index() int         { return int(r & 0xff) }
 
 // replicaCopy is what the checker knows of one replica's log.
 type replicaCopy struct {
