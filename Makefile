@@ -92,10 +92,10 @@ generate: ## the table of settings and the reference pages, from the code
 	$(GO) test -vet=off ./broker ./broker/activity ./internal/adminapi/incident ./internal/base/mempool ./internal/cli ./internal/client/apply ./metadata \
 		-run 'Document|PublishedSchema' -update
 
-bench: ## beside Apache Kafka; writes the figures into the docs
-	$(GO) run ./tests/bench -publish applications -rounds 3 -warm 25s -measure 3s -fill 10 $(BENCH_FLAGS)
-	$(GO) run ./tests/bench -publish durability -rounds 5 -measure 2s $(BENCH_FLAGS)
-	$(GO) run ./tests/bench -publish readme -rounds 3 -measure 3s -equal-rate 1000 -reuse-apache
+bench: ## beside Apache Kafka; needs root; writes or prints the figures of the docs
+	$(GO) run ./tests/bench -publish -rounds 3 -warm 16s -measure 3s -equal-rate 1000 -reuse-apache $(BENCH_FLAGS)
+	$(GO) run ./tests/bench/interfaces -parts tenfold -rounds 3 -markdown
+	$(GO) run ./tests/bench/sizing
 
 packages: ## .deb and .rpm packages for amd64 and arm64 in dist/
 	cd deploy && $(GO) run ./packages -version '$(VERSION)' -out ../dist

@@ -135,7 +135,7 @@ func runDistances(cache *peers.Cache, o options, t *table) {
 // measureInOwnNetwork runs this program with the flag of a mode in a network namespace, and takes over its figures.
 func measureInOwnNetwork(cache *peers.Cache, o options, t *table, mode string) {
 	path := filepath.Join(o.dir, mode+".json")
-	err := runInOwnNetwork(cache, o, "-publish=", "-page-rows=false", "-"+mode,
+	err := runInOwnNetwork(cache, o, "-publish=false", "-page-rows=false", "-"+mode,
 		"-brokers", o.brokers, "-only", o.only, "-dir", o.dir, "-json", path)
 	var data []byte
 	if err == nil {

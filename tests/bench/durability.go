@@ -56,14 +56,6 @@ var durabilityScenarios = []durabilityScenario{
 		}},
 }
 
-func durabilityScenarioNames() string {
-	var names []string
-	for _, s := range durabilityScenarios {
-		names = append(names, s.name)
-	}
-	return strings.Join(names, ",")
-}
-
 func findApplication(name string) application {
 	return applications[slices.IndexFunc(applications, func(a application) bool { return a.name == name })]
 }
@@ -240,38 +232,27 @@ func (b *durabilityBench) segmentBytesOf(topic string) (total int64, err error) 
 	return total, nil
 }
 
-const singleRecordsFigure = "durable-single: rate"
-
-func (r results) durabilityRows() []row {
-	return r.optionalRows("Default settings, with which only Barnabas syncs",
-		row{"requests of 16 KB", "durable-16k: rate", "requests/s", higher},
-		row{"requests of 1 MB", "durable-1m: rate", "requests/s", higher},
-		row{"single records, 256 connections", "durable-256: rate", "requests/s", higher},
-		row{"single records, one at a time", singleRecordsFigure, "requests/s", higher},
-		row{"orders: CPU time for a record", "durable-orders", "µs", lower},
-		row{"orders: producer to consumer, p99", "durable-orders: p99", "ms", lower},
-		row{"wide: CPU time for a record", "durable-wide", "µs", lower},
-		row{"wide: producer to consumer, p99", "durable-wide: p99", "ms", lower},
-		row{"a light application: producer to consumer, p50", "durable-light: p50", "ms", lower},
-		row{"orders: written to the device for a byte of log", "durable-orders: device", "bytes", notComparable})
+var durabilityRows = []row{
+	{"requests of 16 KB", "durable-16k: rate", "requests/s", higher},
+	{"requests of 1 MB", "durable-1m: rate", "requests/s", higher},
+	{"single records, 256 connections", "durable-256: rate", "requests/s", higher},
+	{"single records, one at a time", "durable-single: rate", "requests/s", higher},
+	{"a light application: producer to consumer, p50", "durable-light: p50", "ms", lower},
+	{"orders at 20,000 records/s: producer to consumer, p99", "durable-orders: p99", "ms", lower},
+	{"orders: written to the device for a byte of log", "durable-orders: device", "bytes", notComparable},
+	{"500 partitions at 10,000 records/s: producer to consumer, p99", "durable-wide: p99", "ms", lower},
 }
 
 // durabilitySection returns a table that also has a column for the floor, and a line on the disk alone.
 func (r results) durabilitySection() (string, error) {
-	rows := r.durabilityRows()
 	small, large := r.find(string(floorKind), "durable-disk: 4 KB, p50"), r.find(string(floorKind), "durable-disk: 4 MB")
-	if len(rows) == 0 || small == nil || large == nil {
-		return "", errSkipped
+	if small == nil || large == nil {
+		return "", errors.New("the disk alone was not measured")
 	}
 	var b strings.Builder
-	b.WriteString("[performance-durability.json](performance-durability.json) has the raw values.\n\n" + r.circumstances())
 	fmt.Fprintf(&b, "| | unit | Barnabas | Apache Kafka %s | ratio | floor | ratio to the floor | idle, %% |\n", r.Apache)
 	b.WriteString("|---|---|--:|--:|--:|--:|--:|--:|\n")
-	for _, row := range rows[1:] {
-		// The run for README.md repeats this load, and its table is on the same page. A row here would give the load two figures.
-		if row.figure == singleRecordsFigure {
-			continue
-		}
+	for _, row := range durabilityRows {
 		c, err := r.compare(row.figure)
 		if err != nil {
 			return "", err
@@ -284,5 +265,6 @@ func (r results) durabilitySection() (string, error) {
 			c.ratio(row.better), floor.cell(), toFloor, idleCell(c.ours, c.apache))
 	}
 	fmt.Fprintf(&b, "\nOn the disk alone, a synced write of 4 KB takes %s ms,\nand synced writes of 4 MB reach %s MB/s.\n", small.cell(), large.cell())
+	fmt.Fprintf(&b, "\nThe worst result on this page is %q.\n", r.weakestRow().label)
 	return b.String(), nil
 }

@@ -1,7 +1,7 @@
 // Command bench measures Barnabas and Apache Kafka beside each other in one run and prints
 // one table of their figures and ratios.
 //
-//	go run ./tests/bench -publish readme ...    measures the rows of one table, and writes it; see pages.go
+//	go run ./tests/bench -publish ...           measures the rows of the manual's tables, and writes them; see pages.go
 //	go run ./tests/bench -render                writes the pages again from the saved figures, and measures nothing
 //	go run ./tests/bench                        Apache 4.4.0, Barnabas, and the floor
 //	go run ./tests/bench -brokers barnabas      Barnabas alone
@@ -30,6 +30,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -75,8 +76,8 @@ type options struct {
 	nodes                 int
 	profiles              string
 	holdLink, syncDelay   time.Duration
-	pageRows              bool   // also set by -publish
-	publish               string // the name of a publication, or ""
+	pageRows              bool // also set by -publish
+	publish               bool
 	list, render          bool
 	settings              map[string]string
 }
@@ -122,8 +123,7 @@ func parseFlags() (options, error) {
 	flag.BoolVar(&o.zookeeper, "zookeeper", false, "with -cluster: keep the metadata in ZooKeeper, and measure the controller with -partitions")
 	flag.DurationVar(&o.syncDelay, "sync-delay", 0, "with -applications, -durability, -cluster and -distance: add this time to each sync")
 	flag.BoolVar(&o.list, "list", false, "list the scenarios and end")
-	flag.StringVar(&o.publish, "publish", "",
-		"measure the rows of a table, and write it: readme, or a table of "+performancePage+", whose source names them")
+	flag.BoolVar(&o.publish, "publish", false, "measure the tables of "+performancePage+" and README.md, and write them; needs root")
 	flag.BoolVar(&o.render, "render", false, "write both pages from their saved figures, and end")
 	flag.Func("set", "KEY=VALUE for all brokers of -cluster, -applications, -durability, -busy, -distance, -zones, -scale; repeatable", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")
@@ -161,7 +161,7 @@ func parseFlags() (options, error) {
 	if o.syncDelay != 0 && (o.syncDelay < 0 || !(o.applications || o.durability || o.cluster || o.distance)) {
 		return o, errors.New("-sync-delay needs a positive time, and -applications, -durability, -cluster or -distance")
 	}
-	if o.publish == "" && !o.pageRows {
+	if !o.publish && !o.pageRows {
 		return o, nil
 	}
 	return o.withRowsOfPage()
@@ -174,32 +174,20 @@ func (o options) withRowsOfPage() (options, error) {
 		otherModes := []string{"applications", "durability", "busy", "mirror", "link", "cluster", "tiering", "image", "distance", "scale", "gray",
 			"zones", "audit"}
 		isOtherMode := slices.Contains(otherModes, f.Name)
-		if o.publish != "" && (isOtherMode || slices.Contains([]string{"brokers", "only", "page-rows"}, f.Name)) {
+		if o.publish && (isOtherMode || slices.Contains([]string{"brokers", "only", "page-rows"}, f.Name)) {
 			err = fmt.Errorf("-publish chooses what is measured and cannot be used with -%s", f.Name)
 		} else if isOtherMode {
 			err = fmt.Errorf("-page-rows chooses the scenarios and cannot be used with -%s", f.Name)
 		}
 	})
-	if o.publish == "" {
-		if o.only == "" {
-			for _, p := range performanceTables {
-				o.only += "," + p.scenarios
-			}
-		}
+	o.pageRows, o.only = true, cmp.Or(o.only, publishedScenarios())
+	if !o.publish {
 		return o, err
 	}
-	p, isKnown := findPublication(o.publish)
-	if !isKnown {
-		return o, fmt.Errorf("-publish: no table is called %q", o.publish)
+	if os.Geteuid() != 0 {
+		return o, errors.New("-publish needs root")
 	}
-	if p.name == readmeTable.name && os.Geteuid() != 0 {
-		return o, errors.New("-publish readme needs root")
-	}
-	o.pageRows, o.only = true, p.scenarios
-	o.brokers = string(publishedApache + "," + peers.Barnabas)
-	if p.name == durabilityTable.name {
-		o.brokers += "," + string(floorKind)
-	}
+	o.brokers = string(publishedApache + "," + peers.Barnabas + "," + floorKind)
 	if o.other != "" { // it is printed, and not published
 		o.brokers += "," + string(otherBarnabas)
 	}
@@ -291,13 +279,13 @@ func run() error {
 		defer os.RemoveAll(o.dir)
 	}
 	var r results
-	if o.publish != "" {
+	if o.publish {
 		if r, err = describeRun(cache, o); err != nil {
 			return err
 		}
 	}
 	var t table
-	if o.publish == readmeTable.name {
+	if o.pageRows && o.wants(fastBill.name) {
 		measureInOwnNetwork(cache, o, &t, "zones")
 		if err := t.failures(); err != nil {
 			return err
@@ -314,15 +302,11 @@ func run() error {
 	if err := t.failures(); err != nil {
 		return err
 	}
-	if o.publish == readmeTable.name {
-		if err := r.checkReadmeRows(); err != nil {
-			return err
-		}
+	if !o.publish {
+		return nil
 	}
-	if p, isPublished := findPublication(o.publish); isPublished {
-		return p.publish(cache.Root, r)
-	}
-	return nil
+	r.warnOfBusyMachine()
+	return r.publish(cache.Root)
 }
 
 // runModes measures what the flags have chosen.
@@ -385,7 +369,7 @@ func runBrokers(cache *peers.Cache, o options, t *table) {
 				t.idle.begin()
 				if err := s.run(context.Background(), b); err != nil {
 					t.fail(string(b.kind), s.name, err)
-					if o.publish != "" {
+					if o.publish {
 						b.close()
 						return
 					}

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
@@ -48,11 +47,6 @@ func (r results) method() string {
 		text += "; Apache Kafka was started once for all rounds"
 	}
 	return text
-}
-
-// has reports whether any broker has a figure of this name.
-func (r results) has(name string) bool {
-	return slices.ContainsFunc(r.Figures, func(f *figure) bool { return f.Name == name })
 }
 
 // describeRun returns the results of a run without its figures. It is called first, so that an error costs no run.
