@@ -76,10 +76,15 @@ func TestRegistryHoldsTenThousandSchemas(t *testing.T) {
 	startInGibibyte(t, peers.Barnabas, 1).mustAdd(schemaKind, 10_000)
 }
 
+// The first replicas cost more than later ones: 2,048 get a copy of their tail, and 8,192 keep a segment open. A single broker at its limit
+// has five times that many, so its charge covers neither. The charge in a cluster covers an open segment.
 func TestReplicaChargeMatchesHeap(t *testing.T) {
+	replicasBefore := map[int]int{1: 8200, 3: 2100}
 	for brokers, charge := range map[int]int64{1: metadata.SoleReplicaBytes, 3: metadata.ClusterReplicaBytes} {
 		t.Run(fmt.Sprint(brokers), func(t *testing.T) {
-			heap := startInGibibyte(t, peers.Barnabas, brokers).heapOfOneItem(replicaKind)
+			b := startInGibibyte(t, peers.Barnabas, brokers)
+			b.mustAdd(replicaKind, replicasBefore[brokers])
+			heap := b.heapOfOneItem(replicaKind)
 			testkit.CheckCharge(t, "a replica with its metadata", charge+metadata.PartitionBytes, heap)
 		})
 	}
