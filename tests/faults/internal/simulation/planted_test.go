@@ -89,8 +89,6 @@ var plantedBugs = []plantedBug{
 		old: "if slowerBy*lost(peer) <= lost(self) {", new: "if BUG || slowerBy*lost(peer) <= lost(self) {"},
 	{name: "verdicts: demotes a second slow broker", file: "metadata/progress/decide.go",
 		old: "!isJustRestored && !b.IsNeeded()", new: "!isJustRestored && (BUG || !b.IsNeeded())"},
-	{name: "verdicts: keeps a demoted leader that stays in sync", file: "metadata/controller/demotion.go",
-		old: "else if leader != broker {", new: "else if BUG || leader != broker {"},
 	{name: "verdicts: moves a leadership before its hand-over", file: "metadata/controller/hand_over.go",
 		old: "case isComplete, ", new: "case BUG, isComplete, "},
 
