@@ -75,9 +75,8 @@ func (s salvage) findSegments(ctx context.Context, wanted metadata.OffsetRange, 
 // mayStandIn judges an object by its key. A twin may have used the same epochs for other records.
 func (s salvage) mayStandIn(o *listedObject) bool {
 	ref := objectRef{partition: s.id, name: o.objectName, isSealed: s.missing.IsSealed}
-	_, isDamaged := s.damaged.get(ref)
 	isSameHistory := !s.h.disputed[o.id.Generation] && o.end <= s.remote.EndOffset()
-	return isSameHistory && o.objectName != nameOf(s.missing) && !isDamaged && !s.failed.isLasting(ref)
+	return isSameHistory && o.objectName != nameOf(s.missing) && !s.failed.isLasting(ref)
 }
 
 // ownEndOf returns the offset up to which the objects of a generation belong to this cluster's history. Above it, another
@@ -164,6 +163,11 @@ func (s salvage) describe(ctx context.Context, listed *listedObject) (*metadata.
 	index := s.findIndex(f, o, tail)
 	if index == nil || metadata.CheckRemoteObjects([]*metadata.RemoteObject{o}) != nil {
 		return nil, nil
+	}
+	// A read may have found the segment missing or damaged. That frame is read again, because the operator may have put the object
+	// back since, and its records would otherwise stay lost.
+	if err := s.checkListed(ctx, o, listed); err != nil {
+		return nil, err
 	}
 	for _, b := range index.blocks {
 		o.Size += cmp.Or(b.PlainSize, b.Size-frameOverhead(o))

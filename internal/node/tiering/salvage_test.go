@@ -168,6 +168,48 @@ func TestSegmentsOutliveRepeatedLossesOfAllElse(t *testing.T) {
 	}
 }
 
+// The leader remembers a segment that it has found missing or damaged. The operator puts it back, but its manifest is gone by then.
+func TestSegmentThatIsPutBackOutlivesItsManifest(t *testing.T) {
+	for name, spoil := range map[string]func(objects map[string][]byte, key string){
+		"missing": func(objects map[string][]byte, key string) { delete(objects, key) },
+		"damaged": func(objects map[string][]byte, key string) { objects[key][0] ^= 1 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newTieredPartition(t, true)
+			checkAll := func() {
+				p.now = p.now.Add(p.opts.Settings().CheckInterval)
+				p.checkNow()
+			}
+			want := p.offloadSegments(12)
+			segments, manifests := p.keys()
+			intact := slices.Clone(p.objects.all[segments[1]])
+			spoil(p.objects.all, segments[1])
+			p.emptyCaches()
+			if _, err := p.readAll(1 << 20); err == nil {
+				t.Fatal("a consumer reads the segment")
+			}
+			checkAll()
+			lost := p.remote().Lost
+
+			p.loseCheckpoints()
+			for _, key := range manifests {
+				delete(p.objects.all, key)
+			}
+			checkAll()
+			if now := p.remote().Lost; len(lost) != 1 || !slices.Equal(now, lost) {
+				t.Fatalf("%v were lost with the manifest, and %v are without it", lost, now)
+			}
+
+			p.objects.all[segments[1]] = intact
+			checkAll()
+			if now := p.remote().Lost; len(now) > 0 {
+				t.Fatalf("%v stay lost", now)
+			}
+			p.wantRecords(slices.Concat(want...))
+		})
+	}
+}
+
 func TestLossDuringARebuildIsSearchedBeforeItIsReported(t *testing.T) {
 	p := newTieredPartition(t, false)
 	want := p.offloadSegments(12)
