@@ -427,6 +427,33 @@ func TestUncleanElectionPassesOverEmptyReplica(t *testing.T) {
 	}
 }
 
+// The only in-sync replica comes back without the partition's directory. The operator follows the advice of its error.
+func TestAdviceForLostLogKeepsRecordsOfOtherReplica(t *testing.T) {
+	t.Parallel()
+	brokers := brokertest.StartCluster(t, 3)
+	o := newOperator(t, brokers)
+	o.run(0, "topic", "create", "orders", "--assignment", "3:1", "-c", "min.insync.replicas=1")
+	o.run(0, "produce", "orders", "a", "b")
+	brokers[0].Stop()
+	o.run(0, "produce", "orders", "lost")
+	dir := inspect.Broker(brokers[2]).Config().Broker().LogDirs[0]
+	brokers[2].Stop()
+	if err := os.RemoveAll(filepath.Join(dir, "orders-0")); err != nil {
+		t.Fatal(err)
+	}
+	brokers[0].Restart()
+	brokers[2].Restart()
+	o.await("1 partition is offline", "cluster", "status")
+	o.await(`orders +0 +- +1\n`, "cluster", "elect", "--unclean", "orders")
+	o.run(0, "cluster", "elect", "--unclean", "orders", "-x")
+	brokers[2].Restart()
+	o.await(`\n +0 +[13] +\d+ +3,1 +(1,3|3,1) `, "topic", "describe", "orders")
+	brokers[0].Stop()
+	if out := o.run(0, "consume", "orders", "--from-beginning", "--exit"); out != "a\nb\n" {
+		t.Errorf("the records are %q", out)
+	}
+}
+
 func TestMoveLogs(t *testing.T) {
 	old, next := t.TempDir(), t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+old+","+next)
