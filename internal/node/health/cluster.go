@@ -131,8 +131,8 @@ func findMetadataProblems(image *metadata.Image, starts brokerStarts, now time.T
 		}
 		f := incident.Incident{Kind: incident.KindBroker, Key: fmt.Sprint(id),
 			Headline: fmt.Sprintf("Broker %d is down. %s", id, effect),
-			Advice: fmt.Sprintf("start it, or read its log if it runs; if it is lost for good, %s"+
-				"`barnabas cluster drain %d --execute` copies its partitions to the others", first, id)}
+			Advice: fmt.Sprintf("start it, or read its log if it runs; if it is lost for good, see 'Replace a broker' in "+
+				"docs/guides/cluster.md; to do without it, %s`barnabas cluster drain %d --execute` copies its partitions to the others", first, id)}
 		if b := image.Broker(id); b != nil && b.InControlledShutdown {
 			f.Kind, f.Headline = incident.KindStopped, fmt.Sprintf("Broker %d was shut down and is not back. %s", id, effect)
 		} else if starts.isStarting(id, now) {

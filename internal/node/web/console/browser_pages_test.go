@@ -514,7 +514,7 @@ func TestBrowserShowsWhatBrokersAreMissing(t *testing.T) {
 	brokers[2].Stop()
 	p.reloadUntil("/", "2 partitions have a replica that is not in sync")
 	p.reloadUntil("/", "2 partitions are under-replicated, 1 partition is offline, 1 reassignment involves it")
-	p.wants("first add a broker")
+	p.wants("Replace a broker", "first add a broker")
 	p.picture("broker-down")
 	p.visit("/reassignments")
 	p.wants("broker 3 is down")
