@@ -362,14 +362,19 @@ func (m *Manager) newGeneration(f ownershipFacts) metadata.BucketOwnership {
 	return next.Next(m.random())
 }
 
-// continuesHistory reports whether a cluster needs a new generation only because the store has lost all traces of the present one.
+// continuesHistory reports whether a cluster needs a new generation only because the store has lost traces of the present one.
 // The new generation then keeps the number of the claim. So the metadata itself shows that no other cluster was involved, and
-// that the leader epochs in the older segments are this cluster's.
+// that the leader epochs in the older segments are this cluster's. Otherwise only the new claim would show that, and a store that
+// loses it too would have segments that nobody may read.
 func continuesHistory(f ownershipFacts) bool {
-	b := f.bucket
+	b, decision := f.bucket, decideOwnership(f)
 	hasOwned := b.State == metadata.BucketClaimed || (b.State == metadata.BucketClaiming && len(b.Ancestors) > 0)
-	isOther := func(o owner) bool { return o.claim != b.Claim || o.generation >= b.Generation }
-	return hasOwned && b.Recovery == f.recovery && !slices.ContainsFunc(f.store.owners(), isOther)
+	hasForked := decision == isRecovered || decision == isDisputed || decision == seesTwin
+	isOther := func(o owner) bool {
+		isOwn := o.claim == b.Claim && o.generation <= b.Generation
+		return !isOwn && !slices.Contains(b.Ancestors, metadata.BucketOwner{Generation: o.generation, Claim: o.claim})
+	}
+	return hasOwned && !hasForked && !slices.ContainsFunc(f.store.owners(), isOther)
 }
 
 // changeBucket applies change to the newest state of the bucket, unless the cluster's claim has ended since own.

@@ -168,6 +168,20 @@ func TestSegmentsOutliveRepeatedLossesOfAllElse(t *testing.T) {
 	}
 }
 
+// The store has lost the claim, but not the checkpoints. The operator takes it over before a broker has written the claim again.
+func TestSegmentsOutliveANeedlessTakeover(t *testing.T) {
+	p := newTieredPartition(t, true)
+	want := p.offloadSegments(12)
+	segments, _ := p.keys()
+	maps.DeleteFunc(p.objects.all, func(key string, _ []byte) bool { return strings.HasPrefix(key, ownerPrefix) })
+	for range 3 {
+		p.must(p.TakeOver(t.Context(), adminapi.RemoteTakeOver{}))
+		p.checkNow()
+		p.wantRecords(slices.Concat(want...))
+		p.loseAllBut(segments)
+	}
+}
+
 // The leader remembers a segment that it has found missing or damaged. The operator puts it back, but its manifest is gone by then.
 func TestSegmentThatIsPutBackOutlivesItsManifest(t *testing.T) {
 	for name, spoil := range map[string]func(objects map[string][]byte, key string){
@@ -264,16 +278,32 @@ func TestAncestorsShareOnlyWhatTheyHavePassedOn(t *testing.T) {
 	}
 }
 
-func TestTakeoverThatMayFollowAForkGetsAnotherClaim(t *testing.T) {
-	b := metadata.BucketOwnership{State: metadata.BucketClaimed, Generation: 2, Claim: 7}
-	storeOf := func(o owner) storeView { return storeView{claims: []claim{{owner: o}}} }
-	for name, f := range map[string]ownershipFacts{
-		"recovered metadata": {bucket: b, recovery: protocol.UUID{1}},
-		"a twin":             {bucket: b, store: storeOf(ownerOf(b))},
-		"another cluster":    {bucket: b, store: storeOf(owner{generation: 1, claim: 8})},
+func TestTakeoverKeepsTheClaimUnlessItMayFollowAFork(t *testing.T) {
+	b := metadata.BucketOwnership{State: metadata.BucketClaimed, Generation: 3, Claim: 7, Revision: 5,
+		Ancestors: []metadata.BucketOwner{{Generation: 1, Claim: 6}, {Generation: 2, Claim: 7}}}
+	own := ownerOf(b)
+	storeOf := func(c claim) storeView { return storeView{claims: []claim{c}} }
+	snapshotOf := func(revision int64) storeView {
+		return storeView{snapshots: []snapshotName{{owner: own, revision: revision}}}
+	}
+	for name, tt := range map[string]struct {
+		facts  ownershipFacts
+		isKept bool
+	}{
+		"an empty store":                   {isKept: true},
+		"only its own checkpoint":          {ownershipFacts{store: snapshotOf(1)}, true},
+		"only its own claim":               {ownershipFacts{store: storeOf(claim{owner: own}), expected: "lost"}, true},
+		"only an ancestor":                 {ownershipFacts{store: storeOf(claim{owner: owner{2, 7}})}, true},
+		"only an ancestor before a fork":   {ownershipFacts{store: storeOf(claim{owner: owner{1, 6}})}, true},
+		"recovered metadata":               {facts: ownershipFacts{recovery: protocol.UUID{1}}},
+		"the checkpoint of a twin":         {facts: ownershipFacts{store: snapshotOf(6)}},
+		"a dispute":                        {facts: ownershipFacts{store: storeOf(claim{owner: own, isDispute: true})}},
+		"a twin that has taken over first": {facts: ownershipFacts{store: storeOf(claim{owner: owner{4, 7}})}},
+		"another cluster":                  {facts: ownershipFacts{store: storeOf(claim{owner: owner{1, 8}})}},
 	} {
-		if continuesHistory(f) {
-			t.Errorf("%s: the claim is kept", name)
+		tt.facts.bucket = b
+		if isKept := continuesHistory(tt.facts); isKept != tt.isKept {
+			t.Errorf("%s: whether the claim is kept is %t", name, isKept)
 		}
 	}
 }
