@@ -23,6 +23,14 @@ type remoteHistory struct {
 	returned map[string]bool // segments that a rollback has brought back
 }
 
+// noteSegment adds an entry of the remote log. A rebuilt manifest can list one segment in several parts, and all of them count.
+func (p *remoteHistory) noteSegment(key string, o metadata.RemoteObject) {
+	if known := p.segments[key]; known != nil {
+		o.BaseOffset, o.EndOffset = min(o.BaseOffset, known.BaseOffset), max(o.EndOffset, known.EndOffset)
+	}
+	p.segments[key] = &o
+}
+
 // partitionOf returns nil unless key is that of a segment which was committed.
 func (s *losses) partitionOf(key string) *remoteHistory {
 	for _, p := range s.partitions {
@@ -75,8 +83,8 @@ func (s *losses) checkChange(h *history) {
 	}
 	if !slices.Equal(l.Objects, p.Objects) {
 		s.walk(s.cluster.quorum.newest(), l, func(key string, o *metadata.RemoteObject) {
-			if !o.IsManifest() && p.segments[key] == nil {
-				p.segments[key] = o
+			if !o.IsManifest() {
+				p.noteSegment(key, *o)
 			}
 		})
 	}
