@@ -69,12 +69,13 @@ for n in 1 2 3 4 5; do
 	until [ "$(cat /proc/$!/comm)" = sleep ]; do sleep 0.05; done
 	ip link add "veth$n" type veth peer name eth0 netns $!
 	ip link set "veth$n" master machines up
-	[ $n -le 3 ] || earlier=$program # machines that come later get the new version
+	installed=$earlier
+	[ $n -le 3 ] || installed=$program # machines that come later get the new version
 	ssh "kafka-$n" "set -e; $(declare -f overlay); hostname kafka-$n; ip addr add 10.78.0.$n/24 dev eth0; ip link set eth0 up; ip link set lo up
-		mount --bind etc /etc/barnabas; mount --bind data /var/lib/barnabas; overlay /usr/bin ~/usr; install '$earlier' /usr/bin/barnabas"
+		mount --bind etc /etc/barnabas; mount --bind data /var/lib/barnabas; overlay /usr/bin ~/usr; install '$installed' /usr/bin/barnabas"
 done
 overlay /usr/bin "$MACHINES/usr"
-install "$program" /usr/bin/barnabas
+install "$earlier" /usr/bin/barnabas # it writes the first plan: a newer one can have settings that the earlier brokers reject
 cd admin
 cp "$program" barnabas # the new version, as it comes out of a release's archive
 
@@ -117,6 +118,7 @@ check_shrink() {
 trap 'tail -n 15 "$MACHINES"/*/broker.log' EXIT
 echo "== install"
 . ../install.sh
+install "$program" /usr/bin/barnabas
 coproc load { ../load "$BARNABAS_BOOTSTRAP" "${BARNABAS_COMMAND_CONFIG:-}"; }
 load_pid=$load_PID load_input=${load[1]}
 exec {load_output}<&"${load[0]}"

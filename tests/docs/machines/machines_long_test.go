@@ -71,7 +71,7 @@ func testCluster(t *testing.T, secure bool) {
 	}
 
 	steps, install := changes, walk.Parse(page, "secure")
-	// The earlier program writes the plan, and version 0.1.0 needs the flag for a secure one.
+	// The earlier program writes the plan, and b6c2d1b1 needs the flag for a secure one.
 	install.Script = strings.Replace(install.Script, "cluster plan ", "cluster plan --secure ", 1)
 	if !secure {
 		steps = slices.DeleteFunc(slices.Clone(steps), func(name string) bool { return name == "certificates" })

@@ -235,7 +235,8 @@ func (s *share) prepare(first *site) {
 
 func (s *share) start(at *site, why occasion) {
 	if why != atFirstSite {
-		guideFor(why).says(s.t, "| consumers of share groups | Start them.")
+		moveGuide.says(s.t, "| consumers of share groups | Start them.")
+		siteGuide.says(s.t, "share groups | The same as [in a planned migration]")
 	}
 	s.jvmAt(at).start(at.clientSettings(), map[string]string{"group.id": s.group})
 }
@@ -359,7 +360,8 @@ func (c *connect) prepare(first *site) {
 
 func (c *connect) start(at *site, why occasion) {
 	if why != atFirstSite {
-		guideFor(why).says(c.t, "Start the workers with the same `group.id` and the same three topics")
+		moveGuide.says(c.t, "Start the workers with the same `group.id` and the same three topics")
+		siteGuide.says(c.t, "| Kafka Connect | The same as in a planned migration.")
 	}
 	client := at.clientSettings()
 	worker := map[string]string{

@@ -37,7 +37,7 @@ func (d *debezium) start(at *site, why occasion) {
 			"database.hostname": "127.0.0.1", "database.user": "postgres", "database.dbname": "postgres",
 		})
 	case byPromotion:
-		moveGuide.says(d.t, "It continues with its replication slot, and needs no snapshot.")
+		moveGuide.says(d.t, "It continues without a snapshot.")
 	case byFailover:
 		d.takeSnapshot(at)
 	}

@@ -140,7 +140,7 @@ func startMove(t *testing.T, mirror string) *move {
 func (m *move) grantPermissions() {
 	const allow = "barnabas acl create --allow-principal "
 	const prefixed = " --resource-pattern-type prefixed"
-	moveGuide.says(m.t, "give a user Read, Describe and DescribeConfigs on the topics, and Describe and DescribeConfigs on the groups")
+	moveGuide.says(m.t, "give a user Describe and DescribeConfigs on the topics and groups, and Read on the topics")
 	moveGuide.says(m.t, "the user also needs Describe on the cluster")
 	m.first.run(allow + "User:mirror --operation Read --operation Describe --operation DescribeConfigs --topic '*'")
 	m.first.run(allow + "User:mirror --operation Describe --operation DescribeConfigs --group '*'")
