@@ -364,8 +364,8 @@ func (m *Manager) newGeneration(f ownershipFacts) metadata.BucketOwnership {
 
 // continuesHistory reports whether a cluster needs a new generation only because the store has lost traces of the present one.
 // The new generation then keeps the number of the claim. So the metadata itself shows that no other cluster was involved, and
-// that the leader epochs in the older segments are this cluster's. Otherwise only the new claim would show that, and a store that
-// loses it too would have segments that nobody may read.
+// that the leader epochs in the older segments are this cluster's. With another number, only the claim in the store would show
+// that. If the store then lost that claim and a manifest, the leader would reject the older segments and report their records as lost.
 func continuesHistory(f ownershipFacts) bool {
 	b, decision := f.bucket, decideOwnership(f)
 	hasOwned := b.State == metadata.BucketClaimed || (b.State == metadata.BucketClaiming && len(b.Ancestors) > 0)
