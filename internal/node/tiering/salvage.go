@@ -164,8 +164,8 @@ func (s salvage) describe(ctx context.Context, listed *listedObject) (*metadata.
 	if index == nil || metadata.CheckRemoteObjects([]*metadata.RemoteObject{o}) != nil {
 		return nil, nil
 	}
-	// A read may have found the segment missing or damaged. That frame is read again, because the operator may have put the object
-	// back since, and its records would otherwise stay lost.
+	// A read may have found the segment missing or damaged. We reject it only if that frame still fails, because the operator may have
+	// put the object back. Without the rejection, two damaged copies could replace each other in each search.
 	if err := s.checkListed(ctx, o, listed); err != nil {
 		return nil, err
 	}
