@@ -91,7 +91,7 @@ func (c *powerCut) survivingNode(name string, n *node) *node {
 	hash := fnv.New64()
 	io.WriteString(hash, name)
 	r := rand.New(rand.NewPCG(c.seed, hash.Sum64()))
-	next := &node{mount: n.mount, modified: n.modified}
+	next := &node{mount: n.mount, modified: n.modified, unreadable: n.unreadable}
 	if n.names == nil {
 		survivor := c.survivingData(r, n)
 		next.data, next.syncedData = survivor.share(), survivor.share()

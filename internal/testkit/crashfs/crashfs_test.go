@@ -186,3 +186,23 @@ func TestOverwritesDoNotCopyTheFile(t *testing.T) {
 		t.Errorf("100 writes of a sector allocate %d bytes", allocated)
 	}
 }
+
+func TestUnreadablePageLastsUntilItIsWrittenWhole(t *testing.T) {
+	d := New(PerMount, "/a")
+	f, _ := d.OpenFile("/a/f", os.O_CREATE, 0)
+	b := make([]byte, 3*pageSize)
+	f.WriteAt(b, 0)
+	d.MakeUnreadable("/a/f", pageSize+600, 512)
+	d.SyncAll("/")
+	f, _ = d.AfterKill().AfterPowerCut(1).OpenFile("/a/f", os.O_RDWR, 0)
+	if _, err := f.WriteAt(b[:512], pageSize); err == nil || f.Truncate(pageSize+1) == nil {
+		t.Error("a part of the page was changed")
+	}
+	if n, err := f.ReadAt(b, 0); n != pageSize || err == nil {
+		t.Errorf("the read returns %d, %v", n, err)
+	}
+	f.WriteAt(b[:pageSize], pageSize)
+	if _, err := f.ReadAt(b, 0); err != nil {
+		t.Error(err)
+	}
+}

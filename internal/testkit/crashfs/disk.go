@@ -49,6 +49,7 @@ type node struct {
 	writes           []write // lead from syncedData to data, unless pages were dropped
 	dropped          bool    // a failed sync has dropped pages: they are readable, but will never be written
 	unreported       bool    // no SyncAll has reported that failure yet
+	unreadable       unreadablePages
 }
 
 // rename is a change of names: a creation if from is empty, a removal if to is empty.
@@ -168,6 +169,7 @@ func (d *Disk) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 		return nil, pathError("open", name, syscall.EEXIST)
 	case flag&os.O_TRUNC != 0:
 		d.write(n, 0, nil)
+		n.unreadable = nil
 	}
 	return &file{disk: d, node: n, name: name}, nil
 }

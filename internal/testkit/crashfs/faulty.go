@@ -1,6 +1,7 @@
 package crashfs
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -175,8 +176,8 @@ func (f faultyFile) WriteAt(p []byte, pos int64) (int, error) {
 	} else if err != nil {
 		return 0, err
 	}
-	n, _ := f.file.WriteAt(p, pos)
-	return n, err
+	n, writeErr := f.file.WriteAt(p, pos)
+	return n, cmp.Or(err, writeErr)
 }
 
 func (f faultyFile) Truncate(size int64) error {

@@ -3,9 +3,11 @@ package crashfs
 import (
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
@@ -26,7 +28,14 @@ func (f *file) Close() error { return nil }
 func (f *file) ReadAt(p []byte, pos int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if n := copy(p, f.node.data.bytes[min(pos, f.node.data.size()):]); n < len(p) {
+	size := f.node.data.size()
+	from, to := min(pos, size), min(pos+int64(len(p)), size)
+	end := f.node.unreadable.readableEnd(from, to)
+	n := copy(p, f.node.data.bytes[from:end])
+	if end < to {
+		return n, pathError(string(Read), f.name, syscall.EIO)
+	}
+	if n < len(p) {
 		return n, io.EOF
 	}
 	return len(p), nil
@@ -35,18 +44,26 @@ func (f *file) ReadAt(p []byte, pos int64) (int, error) {
 func (f *file) WriteAt(p []byte, pos int64) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if len(p) > 0 {
-		f.disk.write(f.node, pos, slices.Clone(p))
+	if len(p) == 0 {
+		return 0, nil
 	}
+	if err := f.node.unreadable.overwrite(pos, pos+int64(len(p))); err != nil {
+		return 0, pathError(string(Write), f.name, err)
+	}
+	f.disk.write(f.node, pos, slices.Clone(p))
 	return len(p), nil
 }
 
 func (f *file) Truncate(size int64) error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if size != f.node.data.size() {
-		f.disk.write(f.node, size, nil)
+	if size == f.node.data.size() {
+		return nil
 	}
+	if err := f.node.unreadable.overwrite(min(size, f.node.data.size()), math.MaxInt64); err != nil {
+		return pathError(string(Truncate), f.name, err)
+	}
+	f.disk.write(f.node, size, nil)
 	return nil
 }
 

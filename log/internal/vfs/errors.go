@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"io/fs"
 	"syscall"
 )
 
@@ -12,6 +13,13 @@ func IsDiskError(err error) bool {
 	var failed *SyncError
 	return errors.As(err, &failed) || isAnyOfErrors(err, syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENXIO, syscall.ENOTCONN) ||
 		isAnyOfErrors(err, diskErrors...)
+}
+
+// IsUnreadable reports whether a read has failed because the disk cannot deliver those bytes. That is what a bad sector does, and on btrfs
+// and ZFS each flipped bit. It says nothing about the rest of the disk, so a reader treats it like a wrong checksum.
+func IsUnreadable(err error) bool {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	return ok && failed.Op == "read" && (errors.Is(failed.Err, syscall.EIO) || isAnyOfErrors(failed.Err, unreadableErrors...))
 }
 
 // IsDescriptorOrMemoryShortage reports whether descriptors or memory were lacking for a moment. The disk is not at fault, and the

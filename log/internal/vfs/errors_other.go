@@ -3,4 +3,4 @@
 package vfs
 
 // These systems have no error codes in addition to the portable ones in errors.go.
-var diskErrors, temporaryErrors, fullErrors []error
+var diskErrors, temporaryErrors, fullErrors, unreadableErrors []error

@@ -21,9 +21,9 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			switch {
 			case slices.Contains(bugsOfRepairs, bug):
 				first = firstRepairSeed
-			case slices.Contains(bugsOfDamage, bug):
+			case slices.Contains(bugsOfDamage, bug), slices.Contains(bugsOfCopies, bug):
 				first = firstDamageSeed
-			case slices.Contains(bugsOfSyncs, bug), slices.Contains(bugsOfFullDisks, bug):
+			case slices.Contains(bugsOfSyncs, bug), slices.Contains(bugsOfFullDisks, bug), slices.Contains(bugsOfMajorities, bug):
 				first = firstBlackoutSeed
 			}
 			for seed := first; seed < first+historiesPerBug; seed++ {

@@ -19,7 +19,7 @@ type plantedBug struct {
 }
 
 var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfSyncs, bugsOfProgress, bugsOfRareSequences, bugsChosenBlindly,
-	bugsOfDamage, bugsOfTransactions, bugsOfFullDisks, bugsOfCores)
+	bugsOfDamage, bugsOfTransactions, bugsOfFullDisks, bugsOfCores, bugsOfMajorities, bugsOfCopies)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
