@@ -357,6 +357,9 @@ func (l *Log) prepareReplicatedLocked(producers *producer.StateManager, records 
 			if err == nil {
 				err = l.noteEpochLocked(h.LeaderEpoch, h.BaseOffset)
 			}
+			if err == nil && h.RecordCount == 0 {
+				l.noteEmptyBatch(h.LastOffset())
+			}
 			if err == nil && h.HasProducerID() {
 				l.producersSeen.Store(true)
 			}

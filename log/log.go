@@ -165,6 +165,7 @@ type Log struct {
 	isCompacting         atomic.Bool                     // a pass of the cleaner may remove segments; see segment_inventory.go
 	cleanBelow           atomic.Int64                    // CompactionBounds.CleanBelow as taken over from the log that this one was copied from
 	removedBelow         atomic.Int64                    // see CompactionBounds
+	emptyBatchesEnd      atomic.Int64                    // the offset after the newest empty batch that this process has seen; see empty_batches.go
 
 	mu        sync.Mutex             // serializes append, roll, truncation, retention; only truncation holds it during fsync
 	producers *producer.StateManager // nil until needed
