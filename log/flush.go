@@ -210,21 +210,42 @@ const (
 )
 
 // fileSystemSyncFunc returns a function that syncs the directory's whole file system, if count is at least from. It returns nil
-// if there are fewer logs, if the system has no such call, or if some log may be in another file system.
+// if there are fewer logs, if such a sync is not known to reach the disk, or if some log may be in another file system.
 func (d *dataDir) fileSystemSyncFunc(count, from int) func() error {
-	fsys, ok := d.manager.opts.FS.(interface{ SyncAll(string) error })
-	if !ok || d.hasLinks || count < cmp.Or(d.manager.opts.sharedSyncFrom, from) {
+	_, hasCall := d.manager.opts.FS.(fileSystemSyncer)
+	if !hasCall || d.hasLinks || count < cmp.Or(d.manager.opts.sharedSyncFrom, from) {
 		return nil
 	}
-	return func() error {
-		return retryOnShortage(func() error {
-			err := fsys.SyncAll(d.path)
-			if err != nil && !vfs.IsDescriptorOrMemoryShortage(err) { // without a descriptor the sync has not begun
-				return &vfs.SyncError{Err: err}
-			}
-			return err
-		})
+	if fsys, ok := d.manager.opts.FS.(interface{ CanSyncAll(string) bool }); ok && !fsys.CanSyncAll(d.path) {
+		return nil
 	}
+	return d.syncFileSystem
+}
+
+type fileSystemSyncer interface{ SyncAll(string) error }
+
+func (d *dataDir) syncFileSystem() error {
+	fsys, ok := d.manager.opts.FS.(fileSystemSyncer)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	return retryOnShortage(func() error {
+		err := fsys.SyncAll(d.path)
+		if err != nil && !vfs.IsDescriptorOrMemoryShortage(err) { // without a descriptor the sync has not begun
+			return &vfs.SyncError{Err: err}
+		}
+		return err
+	})
+}
+
+// hasEarlierWriteError reports whether a sync of the file system finds that a write has failed. The kernel reports that also for a file
+// system in which this sync makes nothing durable.
+func (d *dataDir) hasEarlierWriteError() bool {
+	if d.hasLinks {
+		return false
+	}
+	err := d.syncFileSystem()
+	return err != nil && !errors.Is(err, errors.ErrUnsupported)
 }
 
 // syncNamedFiles syncs those of the named files in the log's directory that exist.

@@ -3,9 +3,12 @@
 package env
 
 import (
+	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // WritebackError returns an error if the kernel has failed to write some of the file to the disk in the background and
@@ -23,8 +26,11 @@ func (f osFile) WritebackError() error {
 	return err
 }
 
-// SyncAll makes everything in the file system that holds name durable. That is faster than syncing very many files one by
-// one, which is what callers do on systems without SyncAll.
+// CanSyncAll reports whether [OS.SyncAll] can replace the syncs of the files below name.
+func (OS) CanSyncAll(name string) bool { return platform.HasSyncfs(name) }
+
+// SyncAll makes everything in the file system that holds name durable, if [OS.CanSyncAll] says so. That is faster than syncing very many
+// files one by one, which is what callers do otherwise. The error is [errors.ErrUnsupported] if a sandbox lacks or forbids the call.
 //
 // A start after a crash also calls it to learn of earlier write errors. That needs Linux 5.8 and log directories
 // without links, and fails if another call of syncfs has already returned the error.
@@ -34,7 +40,10 @@ func (OS) SyncAll(name string) error {
 		return err
 	}
 	defer d.Close() //nolint:errcheck // read only
-	return unix.Syncfs(int(d.Fd()))
+	if err = unix.Syncfs(int(d.Fd())); err == unix.EPERM {
+		return errors.ErrUnsupported
+	}
+	return err
 }
 
 // StartWriteback makes the kernel begin to write a range of the file to the disk. It does not wait for that. Write errors

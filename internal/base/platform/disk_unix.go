@@ -16,7 +16,12 @@ func DiskSpace(path string) (total, usable int64, err error) {
 	if err := unix.Statfs(path, &st); err != nil {
 		return 0, 0, err
 	}
-	return int64(st.Blocks) * int64(st.Bsize), int64(st.Bavail) * int64(st.Bsize), nil
+	total, usable = spaceOf(&st)
+	return total, usable, nil
+}
+
+func spaceOf(st *unix.Statfs_t) (total, usable int64) {
+	return int64(st.Blocks) * blockUnit(st), int64(st.Bavail) * blockUnit(st)
 }
 
 // Inodes returns how many inodes the file system that holds path has, and how many of them are free. A file system
