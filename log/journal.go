@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -39,6 +40,10 @@ type journal struct {
 	buffers     freelist.List[[]byte]
 	creating    chan struct{} // held by the goroutine that creates a file for waiting writers
 
+	// Only a start uses these.
+	mayLackRecords bool                 // synced frames may be lost, and it is unknown which logs they had
+	oldEnds        map[journalKey]int64 // where the records of each log end in the files of earlier processes
+
 	// mu is not held while a frame or a new file is written. It may be locked while a log's mu is held, but not the other way round.
 	mu          sync.Mutex
 	files       []*journalFile // in the order of their present use, oldest first
@@ -55,10 +60,10 @@ type journal struct {
 
 // journalFile is one file of the journal. The fields from salt on are guarded by journal.mu.
 type journalFile struct {
-	path      string
-	capacity  int64 // the file is full at this size; its last frame may end beyond it
-	flag      int   // the flag with which it is opened: platform.DirectIO or 0
-	blockSize int
+	path     string
+	marker   string // its path; empty if an earlier program has written the file. See journal_inventory.go
+	capacity int64  // the file is full at this size; its last frame may end beyond it
+	flag     int    // the flag with which it is opened: platform.DirectIO or 0
 
 	salt       uint64
 	size       int64               // where the next frame begins
@@ -105,6 +110,10 @@ func newJournal(d *dataDir) *journal {
 func (j *journal) fs() FS { return j.dir.manager.opts.FS }
 
 func (j *journal) path() string { return filepath.Join(j.dir.path, JournalDirName) }
+
+func (j *journal) filePath(number int64) string {
+	return filepath.Join(j.path(), strconv.FormatInt(number, 10))
+}
 
 func journalKeyOf(l *Log) journalKey { return journalKey{l.TopicID(), l.partition.Partition} }
 
@@ -178,7 +187,7 @@ func (j *journal) beginFileLocked() (*journalFile, error) {
 	}
 	f := j.files[i]
 	j.files = slices.Delete(j.files, i, i+1)
-	f.isFree, f.size, f.logs = false, int64(f.blockSize), map[journalKey]bool{}
+	f.isFree, f.size, f.logs = false, journalBlockSize, map[journalKey]bool{}
 	j.files, j.current = append(j.files, f), f
 	return f, nil
 }

@@ -13,6 +13,8 @@ import (
 // began. Damage to the last frames therefore looks like a power cut.
 //
 // In both cases the valid frames behind it are used. After damage, the logs that lack the frame's batches have a hole, see load_damage.go.
+// But a lost frame or file may have had the last records of any log, so all logs of the directory also count as short; see
+// [logLoad.takeJournal].
 
 // invalidFrame is the place in a file at which one or more frames are not valid.
 type invalidFrame struct {
@@ -21,12 +23,17 @@ type invalidFrame struct {
 }
 
 // assessDamage completes the contents of all files, which are sorted. It sets journalRecord.followsSynced, adds what can be saved of
-// damaged frames, and logs the damage. It reports whether a synced frame is damaged.
+// damaged frames, and logs the damage. It reports whether a synced frame is damaged, or may be lost.
 func (j *journal) assessDamage(files []*journalFile, contents map[*journalFile]*journalContent) (isDamaged bool) {
 	logger := j.dir.manager.opts.Logger
-	var unsynced uint64
+	unsynced := map[uint64]uint64{} // by run
 	for i, f := range files {
 		c := contents[f]
+		if c.isIncomplete {
+			logger.Error("a file of the journal is missing, short or unreadable; after a power cut, the logs of this directory may lack "+
+				"acknowledged records", "file", f.path)
+			isDamaged = true
+		}
 		// A file is emptied by giving its header a new salt, so without the header its frames seem valid again. That does no harm if
 		// the next file continues them. Otherwise a file in between is gone, and may have voided them.
 		if c.hasBadHeader && i+1 < len(files) && contents[files[i+1]].first > c.last+1+uint64(len(c.invalid)) {
@@ -35,12 +42,12 @@ func (j *journal) assessDamage(files []*journalFile, contents map[*journalFile]*
 		} else if c.hasBadHeader {
 			logger.Error("the header of a file of the journal is damaged; its intact frames are used", "file", f.path)
 		}
-		unsynced = max(unsynced, c.unsynced)
+		unsynced[journalRun(c.unsynced)] = max(unsynced[journalRun(c.unsynced)], c.unsynced)
 	}
 	for _, f := range files {
 		c := contents[f]
 		for _, frame := range c.invalid {
-			if frame.sequence >= unsynced {
+			if frame.sequence >= unsynced[journalRun(frame.sequence)] {
 				continue
 			}
 			logger.Error("a synced frame of the journal is damaged; a log that lacks its records is reported as damaged",
@@ -48,11 +55,26 @@ func (j *journal) assessDamage(files []*journalFile, contents map[*journalFile]*
 			c.records, isDamaged = append(c.records, frame.salvage()...), true
 		}
 		slices.SortStableFunc(c.records, func(a, b journalRecord) int { return cmp.Compare(a.sequence, b.sequence) })
-		for i := range c.records {
-			c.records[i].followsSynced = !c.isV1 && c.records[i].sequence <= unsynced
+		for i, r := range c.records {
+			c.records[i].followsSynced = !c.isV1 && r.sequence <= unsynced[journalRun(r.sequence)]
 		}
 	}
 	return isDamaged
+}
+
+// distrustLastGap is for the journal of an earlier program. If one round of its syncer found no room, the next rounds could still write the
+// log's later batches. The log then synced its own files, so such records are its last ones. They follow a gap, and prove nothing about the
+// batches before them. A gap also remains if the log has synced those batches itself, but a sync note covers that within a second.
+func (l journaledLog) distrustLastGap() {
+	isBehindGap := false
+	for i := max(0, len(l.records)-maxRounds+1); i < len(l.records); i++ {
+		known := l.notedEnd
+		if i > 0 {
+			known = max(known, l.records[i-1].end())
+		}
+		isBehindGap = isBehindGap || (known > 0 && l.records[i].offset > known)
+		l.records[i].followsSynced = l.records[i].followsSynced && !isBehindGap
+	}
 }
 
 // salvage returns what is left of the records of a frame that was synced.
@@ -123,7 +145,7 @@ func parseJournalWithoutHeader(b []byte) journalContent {
 			continue
 		}
 		c := parseJournalFrames(b, seedOf(frame), blockSize)
-		if pos == journalMaxBlockSize && len(c.invalid) > 0 && c.invalid[0].sequence < c.first {
+		if pos == journalBlockSize && len(c.invalid) > 0 && c.invalid[0].sequence < c.first {
 			c.invalid = c.invalid[1:] // the padding of a header with large blocks
 		}
 		c.hasBadHeader = true

@@ -8,20 +8,17 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"syscall"
 
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-// journalWriteModes lists the ways to write a file of the journal, best first. Small blocks waste less of the disk's throughput on the
-// padding of frames. A file system rejects a way that it does not support with EINVAL.
-var journalWriteModes = []struct{ flag, blockSize int }{{platform.DirectIO, 512}, {platform.DirectIO, journalMaxBlockSize}, {0, 512}}
-
 const (
-	journalMaxBlockSize = 4096
-	zerosSize           = 256 << 10 // a new file is filled by writes of this size
+	// journalBlockSize is the size of a physical sector. Many disks accept writes of 512 bytes, but then rewrite the whole sector, so a
+	// power cut during one frame could damage acknowledged ones. Virtual disks do not report that, so the size is the same for all.
+	journalBlockSize = 4096
+	zerosSize        = 256 << 10 // a new file is filled by writes of this size
 )
 
 // createFile creates a free file of about the given size, which the caller adds to j.files.
@@ -34,13 +31,12 @@ func (j *journal) createFile(size int64) (*journalFile, error) {
 	if err := j.createDir(); err != nil {
 		return nil, err
 	}
-	f := &journalFile{path: filepath.Join(j.path(), strconv.FormatInt(j.lastName.Add(1), 10)), capacity: size, isFree: true, isReusable: true}
-	var err error
-	for _, mode := range journalWriteModes {
-		f.flag, f.blockSize = mode.flag, mode.blockSize
-		if err = j.format(f, size); !errors.Is(err, syscall.EINVAL) {
-			break
-		}
+	number := j.lastName.Add(1)
+	f := &journalFile{path: j.filePath(number), capacity: size, flag: platform.DirectIO, isFree: true, isReusable: true}
+	err := j.format(f, size)
+	if errors.Is(err, syscall.EINVAL) { // the file system has no direct I/O, or only with larger blocks
+		f.flag = 0
+		err = j.format(f, size)
 	}
 	if err == nil {
 		err = j.fs().SyncDir(j.path())
@@ -48,8 +44,11 @@ func (j *journal) createFile(size int64) (*journalFile, error) {
 	if err == nil {
 		err = j.fs().SyncDir(j.dir.path)
 	}
+	if err == nil {
+		err = j.createMarker(f, number)
+	}
 	if err != nil {
-		_ = j.fs().Remove(f.path) // it has no record, and a start or a clean shutdown removes it otherwise
+		_ = j.removeFile(f) // it has no record, and a start or a clean shutdown removes it otherwise
 		return nil, err
 	}
 	return f, nil
@@ -64,19 +63,22 @@ func (j *journal) format(f *journalFile, end int64) error {
 		return err
 	}
 	defer file.Close() //nolint:errcheck // durability rests on the sync alone
+	if system := file.OS(); system != nil && f.firstFrame == 0 {
+		platform.DisableCopyOnWrite(system) // otherwise each frame would allocate blocks, and fail on a full disk
+	}
 	zeros := j.getBuffer(zerosSize)[:zerosSize]
 	defer j.buffers.Put(zeros)
 	clear(zeros)
 	salt := uint64(j.dir.manager.opts.Rand(math.MaxInt64))
-	putJournalHeader(zeros[:f.blockSize], salt)
-	n, err := file.WriteAt(zeros[:f.blockSize], 0)
-	clear(zeros[:f.blockSize])
+	putJournalHeader(zeros[:journalBlockSize], salt)
+	n, err := file.WriteAt(zeros[:journalBlockSize], 0)
+	clear(zeros[:journalBlockSize])
 	// The frames must be invalid before they are erased. Otherwise a power cut could leave records without the later one that voids them.
 	if err == nil && f.usedSize > 0 && end > 0 {
 		err = vfs.SyncFile(file)
 	}
 	for pos := int64(n); pos < end && err == nil; pos += int64(n) {
-		n, err = file.WriteAt(zeros[:min(zerosSize, roundUp(int(end-pos), f.blockSize))], pos)
+		n, err = file.WriteAt(zeros[:min(zerosSize, roundUp(int(end-pos), journalBlockSize))], pos)
 	}
 	if err == nil {
 		err = vfs.SyncFile(file)
@@ -89,7 +91,7 @@ func (j *journal) format(f *journalFile, end int64) error {
 // prepares the next one.
 func (j *journal) startUpkeep(frame *journalFrame) {
 	f := frame.file
-	if frame.pos == int64(f.blockSize) {
+	if frame.pos == journalBlockSize {
 		j.startEmptying()
 	}
 	if half := f.capacity / 2; frame.pos <= half && half < frame.end {
@@ -293,11 +295,23 @@ func (j *journal) dropFile(f *journalFile) error {
 }
 
 // removeFile removes a file durably. If a power cut brought the file back, a start would restore batches that were truncated since.
+// The marker goes first, because a marker without its file means a loss.
 func (j *journal) removeFile(f *journalFile) error {
+	if f.marker != "" {
+		if err := removeIfExists(j.fs(), f.marker); err != nil {
+			return err
+		}
+		if err := j.fs().SyncDir(j.dir.path); err != nil {
+			return err
+		}
+	}
 	if err := removeIfExists(j.fs(), f.path); err != nil {
 		return err
 	}
-	return j.fs().SyncDir(filepath.Dir(f.path))
+	if err := j.fs().SyncDir(filepath.Dir(f.path)); !isNotExist(err) { // the directory may be lost with the file
+		return err
+	}
+	return nil
 }
 
 // createDir creates the journal's directory and its guard, unless they exist. The caller syncs the data directory.

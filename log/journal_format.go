@@ -11,7 +11,7 @@ import (
 
 // This file has the bytes of the [journal]. The columns of the tables are position, field and size in bytes.
 //
-// A file consists of blocks, whose size is the smallest that the disk can write. The first block has the header:
+// A file consists of blocks of 4 KiB; earlier programs have also used 512 bytes. The first block has the header:
 //
 //	0  magic       8   BNJOUR02
 //	8  salt        8   random, and new for each use of the file
@@ -23,7 +23,7 @@ import (
 //
 //	0  CRC-32C     4   covers the salt and the rest of the frame, so frames from an earlier use of the file are invalid
 //	4  length      4   size of the records in bytes
-//	8  sequence    8   counts the frames of all files, and so gives the order in which the files are read
+//	8  sequence    8   counts the frames of all files, and so gives the order in which the files are read. See [journalRun]
 //	16 records
 //	   unsynced    8   all frames with a lower sequence were synced when this one began. The length includes it. It may be absent
 //
@@ -57,6 +57,12 @@ const (
 	journalHeaderSizeV1 = 28
 )
 
+// journalRun returns the upper bits of a sequence, which tell the frames of one process from those of the next. The files of a process can
+// outlast a start, and the field unsynced says nothing about the frames of an earlier process.
+func journalRun(sequence uint64) uint64 { return sequence >> journalRunShift }
+
+const journalRunShift = 40
+
 // journalKey identifies a log by topic id and partition. The topic name would not do, because a deleted topic can be created
 // again under the same name.
 type journalKey struct {
@@ -88,6 +94,7 @@ type journalContent struct {
 	unsynced     uint64 // the highest value of that field in the valid frames
 	invalid      []invalidFrame
 	hasBadHeader bool
+	isIncomplete bool // the file is missing or short, or a part of it cannot be read
 }
 
 // putJournalHeader writes the header to the beginning of a block.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -17,7 +18,7 @@ func isJournal(name string) bool {
 	return name == JournalDirName || strings.HasPrefix(name, journalPrefix)
 }
 
-// list returns the paths of the journal's files of both versions. entries are those of the data directory.
+// list returns the paths of the journal's files of both versions, and of their markers. entries are those of the data directory.
 func (j *journal) list(entries []fs.DirEntry) (paths []string, err error) {
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), journalPrefix) && e.Name() != journalGuardName {
@@ -52,19 +53,13 @@ type journaledLog struct {
 // caller must call removeOldFiles once all logs have been loaded and synced.
 func (j *journal) read(paths []string) (map[journalKey]journaledLog, error) {
 	contents := map[*journalFile]*journalContent{}
-	var files []*journalFile
-	for _, path := range paths {
-		b, err := vfs.ReadFile(j.fs(), path, 4*journalMaxFileSize)
-		if err == nil {
-			// A killed process may have voided records or changed the salt without a sync, and a power cut would undo that.
-			err = syncIfExists(j.fs(), path)
-		}
+	files := j.oldJournalFiles(paths)
+	for _, f := range files {
+		content, err := j.readFile(f)
 		if err != nil {
 			return nil, err
 		}
-		f := &journalFile{path: path, logs: map[journalKey]bool{}, isFull: true, isOld: true}
-		content := parseJournal(b)
-		files, contents[f] = append(files, f), &content
+		contents[f] = &content
 	}
 	// A file of version 1 stays while one of its logs cannot be loaded, so there can be files of both versions.
 	version := map[bool]int{true: 1, false: 2}
@@ -74,10 +69,12 @@ func (j *journal) read(paths []string) (map[journalKey]journaledLog, error) {
 	isDamaged := j.assessDamage(files, contents)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.files = files
+	j.files, j.mayLackRecords = files, isDamaged
 	logs := map[journalKey]journaledLog{}
 	for _, f := range files {
-		j.sequence.Store(max(j.sequence.Load(), contents[f].last))
+		if c := contents[f]; c.last > 0 {
+			j.sequence.Store(max(j.sequence.Load(), (journalRun(c.last)+1)<<journalRunShift))
+		}
 		for _, r := range contents[f].records {
 			// A log's offsets go back only after a truncation. So if they do, a damaged frame had the record that voids the earlier ones.
 			earlier := logs[r.key].records
@@ -99,17 +96,96 @@ func (j *journal) read(paths []string) (map[journalKey]journaledLog, error) {
 			f.logs[r.key], logs[r.key] = true, found
 		}
 	}
+	isOfEarlierProgram := !slices.ContainsFunc(files, func(f *journalFile) bool { return f.marker != "" })
+	j.oldEnds = map[journalKey]int64{}
+	for key, found := range logs {
+		if isOfEarlierProgram && !isDamaged {
+			found.distrustLastGap()
+		}
+		if n := len(found.records); n > 0 {
+			j.oldEnds[key] = found.records[n-1].end()
+		}
+	}
 	return logs, nil
+}
+
+// readFile returns the content of an old file. What the disk cannot deliver counts as zeros, so the frames there are invalid.
+func (j *journal) readFile(f *journalFile) (journalContent, error) {
+	file, err := j.fs().OpenFile(f.path, os.O_RDWR, 0)
+	if isNotExist(err) {
+		return journalContent{isIncomplete: true}, nil
+	} else if err != nil {
+		return journalContent{}, err
+	}
+	defer file.Close() //nolint:errcheck // durability rests on the sync alone
+	info, err := file.Stat()
+	if err != nil {
+		return journalContent{}, err
+	}
+	b := make([]byte, min(info.Size(), 4*journalMaxFileSize))
+	badPages, err := readAround(file, b)
+	if err != nil {
+		return journalContent{}, err
+	}
+	c := parseJournal(b)
+	// A file gets its marker when it has its header and its size. Without a marker, a crash may have interrupted its creation.
+	lacksHeader := c.last == 0 && !bytes.HasPrefix(b, []byte(journalMagic))
+	c.isIncomplete = badPages > 0 || (f.marker != "" && (info.Size() < f.capacity || lacksHeader))
+	// A killed process may have voided records or changed the salt without a sync, and a power cut would undo that.
+	return c, vfs.SyncFile(file)
+}
+
+func readAround(f File, b []byte) (bad int, err error) {
+	s := salvagedFile{File: f}
+	for pos := 0; pos < len(b); pos += 4096 {
+		s.badPages = nil
+		if _, err := s.ReadAt(b[pos:min(len(b), pos+4096)], int64(pos)); err != nil {
+			return 0, err
+		}
+		bad += len(s.badPages)
+	}
+	return bad, nil
+}
+
+// takeJournal gives the load what the journal has of its log.
+func (r *logLoad) takeJournal() {
+	l := r.log
+	found := r.journal[journalKeyOf(l)]
+	r.journaled, r.journaledEpochs, r.syncNotes = found.records, found.epochs(), found.notedEpochs
+	if !r.keepsEnd {
+		return
+	}
+	r.journalEnd = found.syncedEnd()
+	// If frames are lost together with the page cache, the log may lack acknowledged records of which nothing else knows. So it must not lead
+	// while another replica may be complete. The stored high watermark is seconds old, but makes damage of the lost records below it.
+	if l.location.Load().dir.journal.mayLackRecords && (r.lostMemory || r.failed) {
+		r.journalEnd, l.wasShort = max(r.journalEnd, r.highWatermark), true
+	}
 }
 
 // removeOldFiles ends a start: it removes the files that an earlier process has left, and the directory if no file has to stay.
 func (j *journal) removeOldFiles() {
 	j.emptyFullFiles()
+	j.voidDroppedRecords()
 	if j.hasLogStarts() {
 		return
 	}
 	if err := j.removeDirIfNoRecords(); err != nil {
 		j.dir.warnRateLimited("remove the journal", err)
+	}
+}
+
+// voidDroppedRecords is for old files that have to stay, because the disk is full or another log cannot be loaded. They may have records that
+// this start has dropped, because those follow a torn frame. New batches will take their offsets, and the next start would append the
+// dropped ones behind them.
+func (j *journal) voidDroppedRecords() {
+	logs := slices.DeleteFunc(j.dir.logs(), func(l *Log) bool { return l.IsFuture() || j.oldEnds[journalKeyOf(l)] <= l.LogEndOffset() })
+	j.oldEnds = nil
+	slices.SortFunc(logs, compareLogs)
+	if err := j.voidLogRecords(logs...); err != nil {
+		for _, l := range logs {
+			l.TakeOffline("write the journal", err)
+		}
 	}
 }
 

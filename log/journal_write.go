@@ -101,7 +101,7 @@ func (j *journal) getBuffer(size int) []byte {
 
 // newFrameBuffer returns a frame without records. It has room for records of the given size and for the padding, so it never moves.
 func (j *journal) newFrameBuffer(size int64) []byte {
-	return j.getBuffer(roundUp(journalFrameHeaderSize+int(size)+journalTrailerSize, journalMaxBlockSize))[:journalFrameHeaderSize]
+	return j.getBuffer(roundUp(journalFrameHeaderSize+int(size)+journalTrailerSize, journalBlockSize))[:journalFrameHeaderSize]
 }
 
 // reserveTails copies the tails into a frame, and reserves its place. It returns nil if the journal cannot take them now. Calls must not
@@ -179,7 +179,7 @@ func (j *journal) reserveLocked(f *journalFile, buf []byte) (frame *journalFrame
 		f.firstFrame = frame.sequence
 	}
 	f.newest = frame
-	f.size += int64(roundUp(len(buf), f.blockSize))
+	f.size += int64(roundUp(len(buf), journalBlockSize))
 	frame.end, f.usedSize = f.size, max(f.usedSize, f.size)
 	return frame, nil
 }
@@ -188,7 +188,7 @@ func (j *journal) reserveLocked(f *journalFile, buf []byte) (frame *journalFrame
 // the file, and fails if one of them has failed. The file then takes no more frames.
 func (j *journal) commit(frame *journalFrame) error {
 	f := frame.file
-	_, err := frame.handle.WriteAt(sealJournalFrame(frame.buf, frame.salt, frame.sequence, f.blockSize), frame.pos)
+	_, err := frame.handle.WriteAt(sealJournalFrame(frame.buf, frame.salt, frame.sequence, journalBlockSize), frame.pos)
 	j.buffers.Put(frame.buf)
 	if err == nil {
 		err = vfs.SyncFile(frame.handle)

@@ -195,7 +195,7 @@ func TestTornTailIsSetAsideAndBlocksNothing(t *testing.T) {
 	}
 }
 
-// The log has six batches with one record each. Each has its own frame of 512 bytes in the journal.
+// The log has six batches with one record each. Each has its own frame of one block in the journal.
 func TestDamagedJournalLosesNothingUnnoticed(t *testing.T) {
 	size := len(testBatch(t, 1, 100, 1))
 	flip := func(pos int) func([]byte) { return func(b []byte) { b[pos] ^= 1 } }
@@ -211,13 +211,13 @@ func TestDamagedJournalLosesNothingUnnoticed(t *testing.T) {
 		{"intact", func([]byte) {}, func(b []byte) []byte { return b[:size+30] }, 6, nil, ""},
 		{"bit in the salt", flip(10), lostAll, 6, nil, "header of a file of the journal is damaged"},
 		{"zeroed header", func(b []byte) { clear(b[:512]) }, lostAll, 6, nil, "header of a file of the journal is damaged"},
-		{"bit in a frame", flip(3*512 + 150), lostAll, 6, []OffsetRange{{2, 3}}, "synced frame of the journal is damaged"},
-		{"bit in the first frame", flip(512 + 150), lostAll, 6, []OffsetRange{{0, 1}}, "synced frame of the journal is damaged"},
-		{"zeroed frame", func(b []byte) { clear(b[3*512 : 4*512]) }, lostAll, 6, []OffsetRange{{2, 3}}, "synced frame of the journal is damaged"},
-		{"bit in a frame, intact log", flip(3*512 + 150), func(b []byte) []byte { return b }, 6, nil, "synced frame of the journal is damaged"},
-		{"bit in a frame, log with zeros", flip(3*512 + 150), func(b []byte) []byte { clear(b[size : 5*size]); return b }, 6,
+		{"bit in a frame", flip(3*journalBlockSize + 150), lostAll, 6, []OffsetRange{{2, 3}}, "synced frame of the journal is damaged"},
+		{"bit in the first frame", flip(journalBlockSize + 150), lostAll, 6, []OffsetRange{{0, 1}}, "synced frame of the journal is damaged"},
+		{"zeroed frame", func(b []byte) { clear(b[3*journalBlockSize : 4*journalBlockSize]) }, lostAll, 6, []OffsetRange{{2, 3}}, "synced frame of the journal is damaged"},
+		{"bit in a frame, intact log", flip(3*journalBlockSize + 150), func(b []byte) []byte { return b }, 6, nil, "synced frame of the journal is damaged"},
+		{"bit in a frame, log with zeros", flip(3*journalBlockSize + 150), func(b []byte) []byte { clear(b[size : 5*size]); return b }, 6,
 			[]OffsetRange{{2, 3}}, "synced frame of the journal is damaged"},
-		{"torn last frame", flip(6*512 + 150), lostAll, 5, nil, ""},
+		{"torn last frame", flip(6*journalBlockSize + 150), lostAll, 5, nil, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			fsys := newFaultyFS()
@@ -252,7 +252,7 @@ func TestDamagedFrameOfSeveralLogs(t *testing.T) {
 	m.StartSyncs()
 	appendDurably(t, logs[2])
 	kill(m)
-	fsys.damage(t, "/d/"+JournalDirName+"/1", func(b []byte) []byte { b[512+150] ^= 1; return b })
+	fsys.damage(t, "/d/"+JournalDirName+"/1", func(b []byte) []byte { b[journalBlockSize+150] ^= 1; return b })
 	for _, l := range logs {
 		noError(t, fsys.Remove(path.Join(l.Dir(), segmentName(0, logSuffix))))
 	}

@@ -166,6 +166,14 @@ func (s *syncer) runRound() {
 	if len(tails) > 0 {
 		frame = s.dir.journal.reserveTails(tails)
 	}
+	if frame == nil {
+		// The logs' cursors have moved behind batches that no frame has, for example because the journal is full. They are reset before
+		// the next round can begin. Otherwise that round could write later batches of these logs, and a start would take that for proof
+		// that the ones before were synced.
+		for i := range tails {
+			tails[i].log.endJournaling(&tails[i], false)
+		}
+	}
 	s.mu.Lock()
 	s.queue, s.isCollecting = append(left, s.queue...), false
 	s.hasQueue.Store(len(s.queue) > 0)
@@ -180,7 +188,9 @@ func (s *syncer) runRound() {
 		<-previous
 	}
 	for i := range tails {
-		tails[i].log.endJournaling(&tails[i], isWritten)
+		if frame != nil {
+			tails[i].log.endJournaling(&tails[i], isWritten)
+		}
 		tails[i].log.notifyWaiters(nil)
 	}
 }

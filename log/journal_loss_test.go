@@ -1,0 +1,208 @@
+package log
+
+import (
+	"math/rand/v2"
+	"os"
+	"path"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+)
+
+// A round finds no room in the journal while an earlier round is under way. The next round finds room. If it took the log's later batches,
+// a start would conclude that the ones before them were synced.
+func TestPowerCutBesideAFullJournalIsNoDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newSlowDisk()
+		m, logs := openPartitions(t, disk, 2, nil)
+		defer kill(m)
+		appendDurably(t, logs[0])
+		j := m.dirs[0].journal
+		setFull := func(isFull bool) {
+			j.mu.Lock()
+			defer j.mu.Unlock()
+			j.closed = isFull // it takes no frame, as when all files are full
+		}
+		startDurableAppend(t, logs[1])
+		time.Sleep(slowSync / 4)
+		setFull(true)
+		acknowledged := startDurableAppend(t, logs[0])
+		time.Sleep(slowSync / 4)
+		setFull(false)
+		startDurableAppend(t, logs[0])
+		for seed := range uint64(40) {
+			durable := logs[0].DurableOffset()
+			after := reopen(t, disk.disk.AfterPowerCut(seed))
+			if l := after.Get(logs[0].partition); len(l.Damage()) > 0 || l.IsShort() || l.LogEndOffset() < durable {
+				t.Fatalf("seed %d: %d records were durable; the log ends at %d, and has the damage %v", seed, durable, l.LogEndOffset(), l.Damage())
+			}
+			kill(after)
+			startDurableAppend(t, logs[1]) // its frame says which earlier ones are synced
+			time.Sleep(slowSync / 8)
+		}
+		<-acknowledged
+		appendDurably(t, logs[1])
+	})
+}
+
+// Earlier programs have written such gaps. A gap in a journal of this program, or one that a sync note covers, is still damage.
+func TestGapAtTheEndOfAnEarlierProgramsJournalIsNoDamage(t *testing.T) {
+	for _, tt := range []struct {
+		name                 string
+		isEarlier, isNoted   bool
+		recordsBehind, holes int
+	}{
+		{"earlier program", true, false, 2, 0},
+		{"this program", false, false, 2, 1},
+		{"with a sync note", true, true, 2, 1},
+		{"more records than rounds can overlap", true, false, maxRounds, 1},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			fsys := newFaultyFS()
+			m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground = true })
+			l := logs[0]
+			appendDurably(t, l)
+			mustAppend(t, l, testBatch(t, 1, 100, 1))
+			noError(t, l.syncBatches())
+			if tt.isNoted {
+				m.dirs[0].journal.noteSyncs(l)
+			}
+			for range tt.recordsBehind {
+				appendDurably(t, l)
+			}
+			kill(m)
+			fsys.damage(t, path.Join(l.Dir(), segmentName(0, logSuffix)), func([]byte) []byte { return nil })
+			entries, err := fsys.ReadDir("/d")
+			noError(t, err)
+			for _, e := range entries {
+				if _, _, isMarker := parseJournalMarker(e.Name()); isMarker && tt.isEarlier {
+					noError(t, fsys.Remove(path.Join("/d", e.Name())))
+				}
+			}
+			if l = reopen(t, fsys).Get(l.partition); tt.holes == 0 {
+				wantHoles(t, l, 1)
+			} else {
+				wantHoles(t, l, int64(2+tt.recordsBehind), OffsetRange{1, 2})
+			}
+		})
+	}
+}
+
+// The files of the journal outlast a start if one of their logs cannot be loaded. What that start has dropped as torn must neither count as
+// damage nor come back at the next one.
+func TestTornFrameOfAnEarlierRunIsNoDamage(t *testing.T) {
+	for _, isJournaled := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := newSlowDisk()
+			m, logs := openPartitions(t, disk, 2, nil)
+			appendDurably(t, logs[1])
+			appendDurably(t, logs[0])
+			startDurableAppend(t, logs[0])
+			time.Sleep(slowSync / 4)
+			last := startDurableAppend(t, logs[0])
+			<-last
+			kill(m)
+			next := disk.disk.Synced()
+			f, err := next.OpenFile("/d/"+JournalDirName+"/1", os.O_RDWR, 0)
+			noError(t, err)
+			_, err = f.WriteAt([]byte("torn"), 3*journalBlockSize+150)
+			noError(t, err, next.MkdirAll("/d/t-1/"+segmentName(0, indexSuffix), 0o755))
+
+			m, logs = openPartitions(t, next, 1, func(o *ManagerOptions) { o.NoBackground = true })
+			if len(m.Broken()) != 1 || logs[0].LogEndOffset() != 1 {
+				t.Fatalf("broken logs: %v; the other ends at %d", m.Broken(), logs[0].LogEndOffset())
+			}
+			if isJournaled {
+				appendDurably(t, logs[0])
+			} else {
+				mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
+				noError(t, logs[0].syncBatches())
+			}
+			kill(m)
+			l := reopen(t, next.Synced()).Get(logs[0].partition)
+			if l.IsShort() {
+				t.Error("the log counts as short")
+			}
+			wantHoles(t, l, 2)
+		})
+	}
+}
+
+// On a disk with physical sectors of 4 KiB, a power cut during a write can damage the rest of its sector.
+func TestFramesShareNoPhysicalSector(t *testing.T) {
+	var writes atomic.Int64
+	fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
+		if op.Kind == crashfs.Write && strings.Contains(op.Path, JournalDirName) {
+			writes.Add(1)
+			if op.Pos%4096 != 0 || op.Size%4096 != 0 {
+				t.Errorf("a write of %d bytes at %d", op.Size, op.Pos)
+			}
+		}
+		return nil
+	})
+	m, logs := openPartitions(t, fsys, 1, nil)
+	defer kill(m)
+	for range 3 {
+		appendDurably(t, logs[0])
+	}
+	if writes.Load() < 3 {
+		t.Errorf("%d writes to the journal", writes.Load())
+	}
+}
+
+// The files of the journal come and go all the time. A power cut between the steps of that must not look like a lost file.
+func TestPowerCutLosesNoFileOfTheJournal(t *testing.T) {
+	seed := rand.Uint64()
+	t.Log("seed", seed)
+	disk := crashfs.New(crashfs.PerDirectory)
+	var cuts []*crashfs.Disk
+	fsys := crashfs.WithFaults(disk, func(op crashfs.Op) error {
+		if op.Changes && (strings.Contains(op.Path, "journal") || op.Kind == crashfs.SyncDir) {
+			cuts = append(cuts, disk.AfterPowerCut(seed+uint64(len(cuts))))
+		}
+		return nil
+	})
+	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.journalFileSize = true, 1 })
+	for range 4 {
+		appendDurably(t, logs[0])
+	}
+	noError(t, m.Close(t.Context()))
+	for i, cut := range cuts {
+		after := reopen(t, cut)
+		if l := after.Get(logs[0].partition); l != nil && l.IsShort() {
+			t.Fatalf("the log counts as short after the cut %d of %d", i, len(cuts))
+		}
+		kill(after)
+	}
+}
+
+// limitedSyncFS is a file system in which a sync of the whole reports success or an error, and does nothing.
+type limitedSyncFS struct {
+	*crashfs.Disk
+	err error
+}
+
+func (f limitedSyncFS) SyncAll(string) error   { return f.err }
+func (f limitedSyncFS) CanSyncAll(string) bool { return false }
+
+func TestLogsAreSyncedOneByOneWhereSyncfsDoesNotWork(t *testing.T) {
+	for _, err := range []error{nil, syscall.ENOSYS} {
+		disk := crashfs.New(crashfs.PerDirectory)
+		options := func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" }
+		for _, stop := range []func(*Manager){kill, func(m *Manager) { noError(t, m.Close(t.Context())) }} {
+			m, logs := openPartitions(t, limitedSyncFS{disk, err}, sharedSyncFrom, options)
+			for _, l := range logs {
+				appendDurably(t, l)
+			}
+			stop(m)
+		}
+		for l := range reopen(t, disk.Synced()).Logs() {
+			wantHoles(t, l, 2)
+		}
+	}
+}
