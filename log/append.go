@@ -384,6 +384,9 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 	}
 	pos := s.size.Load()
 	if _, err := o.file.f.WriteAt(batches, pos); err != nil {
+		if readErr := l.checkEndReadableLocked(s, o.file.f); readErr != nil {
+			return readErr
+		}
 		return l.undoWriteLocked(s, pos, err)
 	}
 	if l.location.Load().dir.space.fullErr.Load() != nil {
@@ -531,11 +534,7 @@ func (l *Log) loadIndexesLocked(s *segment) (*activeIndexes, error) {
 	x := &activeIndexes{offsets: offsets, times: times, lastTime: index.Entry{Key: noTimestamp}}
 	if e, ok := times.Last(); ok && e.Key > s.maxTimestamp.Load() {
 		// The last entry of the time index has a larger timestamp than any batch in the segment, so it is wrong. Drop all such entries.
-		_, slot, err := times.Lookup(s.maxTimestamp.Load(), false)
-		if err == nil {
-			err = times.Truncate(slot + 1)
-		}
-		if err != nil {
+		if err := times.TruncateAbove(s.maxTimestamp.Load(), false); err != nil {
 			return nil, err
 		}
 	}

@@ -14,9 +14,9 @@ import (
 )
 
 // startBackground starts the manager's goroutines: a flusher and a probe for each directory, one for all periodic tasks, one for the
-// background check, and one for the progress notes, which record how far each log has been written (see progressFile). The notes have their own
-// goroutine so that a slow disk operation does not delay them: after a kill, the next start must check everything written
-// since the last note.
+// background check, one that rebuilds indexes, and one for the progress notes, which record how far each log has been written (see
+// progressFile). The notes have their own goroutine so that a slow disk operation does not delay them: after a kill, the next start must
+// check everything written since the last note.
 func (m *Manager) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel, m.stopped = cancel, ctx.Done()
@@ -32,6 +32,7 @@ func (m *Manager) startBackground() {
 	m.wg.Go(func() { m.runBackground(ctx) })
 	m.wg.Go(func() { m.runProgressNoteWriter(ctx) })
 	m.wg.Go(func() { m.runCheck(ctx) })
+	m.wg.Go(func() { m.runIndexRebuilds(ctx) })
 	if m.cleaner != nil {
 		m.wg.Go(func() { m.cleaner.Run(ctx) })
 	}

@@ -99,6 +99,7 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 		}
 	}
 	isHere := func(l *Log) bool { return l != nil && l.location.Load().dir == d }
+	topicIDs := topicIDsByName{}
 	m.mu.RLock()
 	entries = make([]checkpoint.PartitionOffset, 0, max(0, d.logCount.Load())+1)
 	for future, logs := range []map[protocol.TopicPartition]*Log{m.logs, m.futures} {
@@ -116,7 +117,8 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 			if c == d.recoveryPoints {
 				entries = l.storedBounds().appendEntries(entries, tp, (*l.segments.Load())[0].baseOffset)
 				entries = l.appendTxnChecksums(l.appendDenseEntry(entries, offset))
-				entries = l.appendInventory(entries, offset)
+				entries = l.appendLogStartEntry(l.appendInventory(entries, offset))
+				topicIDs.add(tp.Topic, l.probableTopicID())
 			}
 		}
 	}
@@ -127,6 +129,7 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 			add(tp, offset, failure.gapsBelow)
 			if c == d.recoveryPoints {
 				entries = append(failure.bounds.appendEntries(entries, tp, 0), failure.lossEntries...)
+				topicIDs.add(tp.Topic, failure.topicID())
 			}
 		}
 	}
@@ -136,7 +139,7 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 		}
 	}
 	m.mu.RUnlock()
-	return entries
+	return topicIDs.appendEntries(entries)
 }
 
 func recoveryPointOf(l *Log) (int64, bool) { return l.recoveryPoint.Load(), true }

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -133,10 +132,7 @@ func (s *batchScanner) batchBytes(buf *[]byte) ([]byte, error) {
 		*buf = make([]byte, max(h.size, 64<<10))
 	}
 	b := (*buf)[:h.size]
-	if n, err := s.file.ReadAt(b, h.pos); int64(n) < h.size {
-		if err == nil || errors.Is(err, io.EOF) {
-			err = &CorruptBatchError{Path: s.path, Pos: h.pos, Err: errShortRegion}
-		}
+	if _, err := readBatchBytes(s.file, s.path, b, h.pos, len(b)); err != nil {
 		return nil, err
 	}
 	return b, nil
@@ -232,11 +228,9 @@ func (s *batchScanner) peekHeader(pos int64) ([]byte, error) {
 		if s.header.size > scanWindow && !s.whole {
 			size = want // batches are large here, so a full window would not reach the next header
 		}
-		n, err := s.file.ReadAt(s.window[:size], pos)
-		if int64(n) < want {
-			if err == nil || errors.Is(err, io.EOF) {
-				err = &CorruptBatchError{Path: s.path, Pos: pos, Err: errShortRegion}
-			}
+		n, err := readBatchBytes(s.file, s.path, s.window[:size], pos, int(want))
+		if err != nil {
+			s.filled = 0 // the read may have overwritten a part of the window
 			return nil, err
 		}
 		s.at, s.filled = pos, n

@@ -57,24 +57,25 @@ type byteRange struct{ from, to int64 }
 // verifierWindow holds a part of the file. A batch of any size passes through it in pieces, which stay in the CPU's cache between
 // the read and the checksum.
 type verifierWindow struct {
-	file        File
-	alignment   int64 // of the position and the length of a read; 1 without direct I/O
-	readTo      int64 // the user will probably want the file up to here
-	buf         []byte
-	at          int64 // file position of buf[0]
-	failedReads int
+	file      File
+	alignment int64 // of the position and the length of a read; 1 without direct I/O
+	readTo    int64 // the user will probably want the file up to here
+	buf       []byte
+	at        int64 // file position of buf[0]
+	hasFailed bool  // a read has met an unreadable range
 }
 
 const (
 	verifierWindowSize = 128 << 10
-	pageSize           = 4096
-	// maxFailedReads is how many reads of one walk may fail with EIO. A few bad sectors are damage. More are a failing disk, on which
-	// each further read can take seconds.
-	maxFailedReads = 32
+	pageSize           = vfs.PageSize
+	// maxFaultSize is how many bytes one fault can make unreadable, with a margin. A search for the end of a larger range skips pages,
+	// because each failed read can take seconds.
+	maxFaultSize = 4 << 20
+	// maxPassedIntervals is how many index intervals a walk may pass before it reaches its offset. More show that the index lacks entries.
+	maxPassedIntervals = 64
 )
 
 var (
-	errUnreadable = errors.New("the disk cannot read the data")
 	errBatchEpoch = errors.New("the leader epoch of the batch is not that of the log")
 	// errBothDoubted says that a batch overlaps the following one, and that either of them may have the wrong base offset.
 	errBothDoubted = fmt.Errorf("%w: two batches overlap", errBatchOffsets)
@@ -121,7 +122,7 @@ func (v *batchVerifier) seek(offset int64) error {
 	}
 	e, _, err := v.open.lookupOffset(offset - 1)
 	if err != nil {
-		return ignoreBadSector(err)
+		return err
 	}
 	return v.seekBack(int64(e.Value), offset)
 }
@@ -132,7 +133,7 @@ func (v *batchVerifier) seekBack(pos, offset int64) error {
 	for step := int64(1); pos > 0; step *= 8 {
 		e, _, err := v.open.lookupPosition(pos)
 		if err != nil {
-			return ignoreBadSector(err)
+			return err
 		}
 		pos = min(pos, int64(e.Value))
 		if pos == 0 {
@@ -149,14 +150,6 @@ func (v *batchVerifier) seekBack(pos, offset int64) error {
 		pos -= step
 	}
 	return nil
-}
-
-// ignoreBadSector drops an EIO of reading an index. The walk then begins at the start of the segment.
-func ignoreBadSector(err error) error {
-	if errors.Is(err, syscall.EIO) {
-		return nil
-	}
-	return err
 }
 
 // isConfirmedEntry reports whether h is the true header of a batch, given the key of the index entry that points to it. Apache Kafka
@@ -187,12 +180,17 @@ func (v *batchVerifier) expectsGaps(h batchHeader) bool {
 // v.header. If damage at or after offset comes first, the error is a [DamageError], and a further call goes on behind the damage.
 // A loss that has been accepted is passed silently.
 func (v *batchVerifier) advance(offset int64) (bool, error) {
-	for v.pos < v.size {
+	for passed := int64(0); v.pos < v.size; {
 		h, err := v.headerAt(v.pos)
 		isBefore := err == nil && h.lastOffset < offset
 		// The following batch confirms the offsets and the length of an earlier one, so its records need not be read.
 		if isBefore && h.baseOffset >= v.next && v.isFollowedWithoutGap(h) {
 			v.pass(h)
+			interval := max(v.log.Config().IndexInterval, pageSize)
+			passed += min(h.size, interval)
+			if passed/interval > maxPassedIntervals {
+				v.open.doubtIndexes("it lacks entries")
+			}
 			continue
 		}
 		if err == nil {
@@ -375,7 +373,7 @@ func (v *batchVerifier) verifyEnd(offset int64) error {
 		// Compaction may have left the gap. But it writes a new index too, which has no entries behind the end of the file.
 		e, slot, err := v.open.lookupOffset(v.endOffset - 1)
 		if err != nil || slot < 0 || e.Value == 0 || int64(e.Value) < v.size || v.open.segment.baseOffset+e.Key < missing.From {
-			return ignoreBadSector(err)
+			return err
 		}
 	}
 	cause := "the segment ends too early, or the next one is missing"
@@ -387,6 +385,9 @@ func (v *batchVerifier) passDamage(cause error, offset int64) error {
 	corrupt, isCorrupt := errors.AsType[*CorruptBatchError](cause)
 	if !isCorrupt {
 		return cause
+	}
+	if err := v.log.checkDiskIfUnreadable(cause); err != nil {
+		return err
 	}
 	from := v.pos + 1
 	bad, err := v.headerAt(v.pos)
@@ -413,9 +414,10 @@ func (v *batchVerifier) findIntactBatch(pos int64, bad batchHeader) (batchHeader
 		}
 	}
 	const least = protocol.BatchMagicPos + 1
-	for pos+least <= v.size {
+	for start := pos; pos+least <= v.size; {
 		b, err := v.bytesAt(pos, least, v.size)
 		if errors.Is(err, errUnreadable) {
+			pos += max(pos-start-maxFaultSize, 0) / 16
 			pos += pageSize - pos%pageSize
 			continue
 		} else if errors.Is(err, errShortRegion) {
@@ -542,7 +544,7 @@ var errNoBatch = &CorruptBatchError{Err: protocol.ErrBatchTruncated}
 func (v *batchVerifier) bytesAt(pos, least, wanted int64) ([]byte, error) {
 	for pos < v.at || pos+least > v.at+int64(len(v.buf)) {
 		end := min(max(wanted, v.readTo, pos+least), v.size)
-		if v.failedReads > 0 {
+		if v.hasFailed {
 			end = min(end, (pos+least+pageSize-1)/pageSize*pageSize) // a larger read could fail because of a sector that is not needed
 		}
 		v.at = pos - pos%v.alignment
@@ -555,13 +557,12 @@ func (v *batchVerifier) bytesAt(pos, least, wanted int64) ([]byte, error) {
 			return nil, v.corrupt(pos, fmt.Errorf("%w: it has fewer than %d bytes", errShortRegion, pos+least))
 		case errors.Is(err, syscall.EINVAL) && v.alignment > 1:
 			v.file, v.alignment = v.open.file.f, 1 // the file system has no direct I/O, or needs larger blocks
-		case !errors.Is(err, syscall.EIO), v.failedReads >= maxFailedReads:
+		case !vfs.IsUnreadable(err):
 			return nil, err
+		case v.hasFailed:
+			return nil, v.corrupt(pos, errUnreadable)
 		default:
-			v.failedReads++
-			if v.failedReads > 1 {
-				return nil, v.corrupt(pos, errUnreadable)
-			}
+			v.hasFailed = true
 		}
 	}
 	return v.buf[pos-v.at:], nil

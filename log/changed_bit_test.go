@@ -120,7 +120,7 @@ func TestChangedBitInStateFilesLosesNothing(t *testing.T) {
 					return fmt.Errorf("high watermark %d, compacted up to %d", l.HighWatermark(), cleaned)
 				case l.EpochForOffset(3) != 0 || !slices.Equal(epochs[1:], []EpochEntry{{Epoch: 2, StartOffset: 9}, {Epoch: 4, StartOffset: 18}}):
 					return fmt.Errorf("leader epochs %v", epochs)
-				case l.TopicID() != protocol.UUID{1} && !l.TopicIDUnreadable():
+				case l.TopicID() != protocol.UUID{1} && !l.MayBeOfAnotherTopic(protocol.UUID{2}):
 					return fmt.Errorf("topic id %v", l.TopicID())
 				}
 				return nil

@@ -41,7 +41,7 @@ func (r *logLoad) cutTail(s *segment, pos, next int64, cause error) error {
 		return err
 	}
 	defer o.file.release()
-	path, err := r.appendToCutFile(next, io.NewSectionReader(o.file.f, pos, size-pos))
+	path, err := r.appendToCutFile(next, io.NewSectionReader(vfs.ZerosForUnreadable{File: o.file.f}, pos, size-pos))
 	if vfs.IsDiskFull(err) && !vfs.IsDiskError(err) {
 		path, err = "nowhere, because the disk is full", nil // only a running broker can make room
 	}
@@ -60,14 +60,18 @@ func (r *logLoad) cutTail(s *segment, pos, next int64, cause error) error {
 // appendToCutFile durably adds bytes to the file for an offset. An earlier start may have cut the log at the same offset.
 func (r *logLoad) appendToCutFile(offset int64, tail io.Reader) (path string, err error) {
 	path = filepath.Join(r.dir, segmentName(offset, cutSuffix))
-	f, err := r.log.fs().OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
+	f, err := r.log.fs().OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return path, err
 	}
 	r.log.addCutFile(cutFile{offset, r.log.manager.opts.Now()})
 	info, err := f.Stat()
 	if err == nil {
-		_, err = io.Copy(io.NewOffsetWriter(f, info.Size()), tail)
+		end := info.Size()
+		if end > 0 && vfs.CheckReadable(f, end-1) != nil { // a write into an unreadable page would fail
+			end = (end + pageSize - 1) / pageSize * pageSize
+		}
+		_, err = io.Copy(io.NewOffsetWriter(f, end), tail)
 	}
 	syncErr := vfs.SyncFile(f)
 	return path, errors.Join(err, syncErr, f.Close())

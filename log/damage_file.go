@@ -2,6 +2,7 @@ package log
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,12 +44,12 @@ func (l *Log) storeDamage(list damageList) error {
 func (l *Log) loadDamage() error {
 	path := filepath.Join(l.Dir(), damageFileName)
 	content, err := vfs.ReadFile(l.fs(), path, maxDamageFileSize)
-	if err != nil {
+	if err != nil && !vfs.IsUnreadable(err) {
 		return err
 	}
 	var list damageList
 	line, checksum, _ := bytes.Cut(content, []byte("\n"))
-	err = errors.New("the checksum does not match")
+	err = cmp.Or(err, errors.New("the checksum does not match"))
 	if bytes.Equal(checksum, damageChecksum(line)) {
 		err = json.Unmarshal(line, &list)
 	}

@@ -56,6 +56,8 @@ type dataDir struct {
 	unfinished     unfinishedLogs
 	warnedMs       atomic.Int64 // when the warn method last logged an error
 
+	checkMu sync.Mutex // held by checkDisk
+
 	hasLinks bool // some log's directory is a symbolic link; set during the start
 
 	failure  atomic.Pointer[StorageError] // why the directory is offline, or nil

@@ -185,7 +185,7 @@ func TestDeletedAbortedRecordsStayAbortedWithoutTheCheckpoint(t *testing.T) {
 	appendCommitted(t, l, transactionalBatch(t, 0, 7, 0), transactionalBatch(t, 1, 8, 0), markerAt(2, 8, true), transactionalBatch(t, 3, 9, 0))
 	noError(t, errorOf(l.RaiseLocalStartOffset(1)), errorOf(truncateTo(l, 3)))
 	appendCommitted(t, l, markerAt(3, 7, false))
-	noError(t, m.Close(context.Background()), disk.Remove("/a/"+LogStartCheckpointName))
+	noError(t, m.Close(context.Background()), disk.Remove("/a/"+LogStartCheckpointName), disk.Remove("/a/"+RecoveryPointCheckpointName))
 	_, l = startOn(t, disk, "boot-1")
 	served, data, err := fetchBatches(l, 0, 1<<20, UpToLastStable)
 	noError(t, err)

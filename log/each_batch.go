@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -116,7 +117,7 @@ func (w *damageTolerantScan) verifiedBatchAt(pos int64) (batch []byte, last int6
 	return batch, h.lastOffset, nil
 }
 
-// bytes returns n bytes of the file, starting at pos.
+// bytes returns n bytes of the file, starting at pos. Unreadable bytes are zeros, so their batches fail the checksum.
 func (w *damageTolerantScan) bytes(pos, n int64) ([]byte, error) {
 	if from := pos - w.at; from >= 0 && from+n <= int64(len(w.window)) {
 		return w.window[from : from+n], nil
@@ -126,7 +127,7 @@ func (w *damageTolerantScan) bytes(pos, n int64) ([]byte, error) {
 		w.window = make([]byte, size)
 	}
 	w.window, w.at = w.window[:size], pos
-	if read, err := w.file.ReadAt(w.window, pos); int64(read) < size {
+	if read, _, err := vfs.ReadAround(w.file, w.window, pos); int64(read) < size {
 		w.window = w.window[:0]
 		if err == nil || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF

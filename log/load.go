@@ -2,7 +2,6 @@ package log
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -44,8 +43,9 @@ type logLoad struct {
 	// keepsEnd says that the log keeps the end offset that it is known to have had, even if its last batches are lost. It is false for
 	// copies and deleted logs, whose recorded ends can lie above their last batches.
 	keepsEnd      bool
-	logStart      int64 // log start offset from the checkpoint; 0 if it has no entry
-	highWatermark int64 // high watermark from the checkpoint
+	logStart      int64         // log start offset from the checkpoint; 0 if it has no entry
+	highWatermark int64         // high watermark from the checkpoint
+	listedTopicID protocol.UUID // from the checkpoint; zero if it has none
 	note          *progressNote
 	journal       map[journalKey]journaledLog // journal records of all logs in the data directory
 	failed        bool                        // a write or sync failed, so the page cache may differ from the disk
@@ -65,9 +65,9 @@ type logLoad struct {
 	snapshots []int64
 	epochs    *LeaderEpochCache
 	hasEpochs bool
-	noEpochs  bool // the epoch file is unusable: rebuild it from the batches
+	noEpochs  bool // the epoch file is lost or unusable: rebuild it from the batches
 	recovered bool // segments were checked or changed
-	tidied    bool // other files were removed
+	tidied    bool // other files were removed, or have to be written
 
 	// deletedLogs are the names of the .log files that were renamed for deletion. They explain the indexes that a crash has left of their
 	// segments, so they are removed after those.
@@ -92,14 +92,10 @@ type logLoad struct {
 // run reads the directory, repairs what a crash or an interrupted compaction has left, and makes the log ready.
 func (r *logLoad) run() error {
 	l := r.log
-	if id, err := checkpoint.ReadPartitionMetadata(l.fs(), r.dir); err == nil {
-		l.storeTopicID(id)
-	} else if !isNotExist(err) && !errors.Is(err, checkpoint.ErrPartitionMetadata) {
+	if err := l.loadTopicID(r.listedTopicID); err != nil {
 		return err
-	} else if errors.Is(err, checkpoint.ErrPartitionMetadata) {
-		l.topicIDUnreadable = true
-		l.manager.opts.Logger.Warn("partition.metadata cannot be read, the topic id is unknown", "partition", l.partition, "err", err)
 	}
+	r.discardStaleProgressNote()
 	files, err := l.fs().ReadDir(r.dir)
 	if err != nil {
 		return err
@@ -119,7 +115,9 @@ func (r *logLoad) run() error {
 	if err != nil {
 		return err
 	}
-	r.findLostSegments()
+	if err := r.findLostSegments(); err != nil {
+		return err
+	}
 	if err := r.readEpochs(); err != nil {
 		return err
 	}
@@ -334,30 +332,6 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 	return nil
 }
 
-func (r *logLoad) readEpochs() error {
-	if !r.hasEpochs {
-		r.epochs = &LeaderEpochCache{}
-		return nil
-	}
-	c, err := checkpoint.OpenEpochCache(r.log.fs(), r.dir)
-	if err != nil {
-		var path *os.PathError
-		if errors.As(err, &path) {
-			return err
-		}
-		r.log.manager.opts.Logger.Warn("leader-epoch-checkpoint cannot be read, its epochs are taken from the batches", "partition", r.log.partition, "err", err)
-		c, r.noEpochs = &LeaderEpochCache{}, true
-	}
-	if c.WasBlank() && !r.clean {
-		r.noEpochs = true // a power cut can have emptied it, see LeaderEpochCache.Write
-	}
-	if !c.WasVerified() {
-		r.foreignEpochs.SetEntries(c.Entries())
-	}
-	r.epochs = c
-	return nil
-}
-
 // setOffsetsAndProducers sets the log's offsets, and loads the producers' state if there is any.
 func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	l := r.log
@@ -393,13 +367,6 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	}
 	l.gapsBelow.Store(gapsBelow)
 	l.denseFrom.Store(r.denseOffset())
-	if r.noEpochs {
-		c, err := l.rebuildEpochsFromBatches(r.segments)
-		if err != nil {
-			return err
-		}
-		r.epochs = c
-	}
 	l.segments.Store(&r.segments)
 	l.logEndOffset.Store(end)
 	l.logStartOffset.Store(start)
@@ -409,6 +376,11 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	l.syncedOffset.Store(recoveryPoint)
 	l.firstUnstable.Store(-1)
 	l.lastFlushMs.Store(l.manager.nowMs())
+	if r.noEpochs {
+		if err := r.rebuildEpochs(); err != nil {
+			return err
+		}
+	}
 	r.epochs.TruncateFromEnd(end)
 	r.epochs.TruncateFromStart(start)
 	l.epochs.Store(r.epochs)
@@ -448,6 +420,9 @@ func (r *logLoad) rewriteAfterFailedSync() error {
 		if err == nil {
 			_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(f, 0, info.Size()))
 			timeErr := fsys.SetModTime(path, info.ModTime())
+			if vfs.IsUnreadable(err) {
+				err = nil // the load has found that too, and the file will be replaced
+			}
 			err = cmp.Or(err, timeErr)
 		}
 		closeErr := f.Close()

@@ -211,7 +211,7 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 	// nothing yet. Segments that were copied by hand lack the file too, but they come without a topic id, or after a clean shutdown.
 	if len(entries) == 0 && len(r.segments) > 0 {
 		first := r.segments[0].baseOffset
-		wasNeverFlushed := !r.clean && !r.hasEpochs && r.recoveryPoint < first && !l.TopicID().IsZero()
+		wasNeverFlushed := !r.clean && !r.hasEpochs && r.recoveryPoint < first && !l.probableTopicID().IsZero()
 		knowsStart = wasNeverFlushed || (len(r.journaled) > 0 && r.journaled[0].offset < first)
 	}
 	// After a crash, the epochs may lag behind retention. A file that retention has renamed shows that. It stays until the start has
@@ -335,25 +335,32 @@ func (l *Log) scanIntactRange(s *segment, r OffsetRange, see func(*segment, *bat
 func (l *Log) noteDamageFromLocked(offset int64) error {
 	segments := *l.segments.Load()
 	for _, s := range segments[max(0, segments.floor(offset)):] {
-		if s.size.Load() == 0 {
-			continue
-		}
-		v, err := l.openVerifier(s)
-		if err != nil {
-			return err
-		}
-		v.onlyFinds = true
-		err = v.seek(offset)
-		for more := true; more && err == nil; {
-			more, err = v.advance(offset)
-			if damage, isDamaged := errors.AsType[*DamageError](err); isDamaged {
-				more, err = true, l.noteDamage(damage.Damage)
-			}
-		}
-		v.close()
-		if err != nil {
+		if err := l.verifySegmentLocked(s, offset, func(*batchHeader) {}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// verifySegmentLocked verifies a segment from offset on. It notes the damage, and calls see for each intact batch.
+func (l *Log) verifySegmentLocked(s *segment, offset int64, see func(*batchHeader)) error {
+	if s.size.Load() == 0 {
+		return nil
+	}
+	v, err := l.openVerifier(s)
+	if err != nil {
+		return err
+	}
+	defer v.close()
+	v.onlyFinds = true
+	err = v.seek(offset)
+	for more := true; more && err == nil; {
+		more, err = v.advance(offset)
+		if more {
+			see(&v.header)
+		} else if damage, isDamaged := errors.AsType[*DamageError](err); isDamaged {
+			more, err = true, l.noteDamage(damage.Damage)
+		}
+	}
+	return err
 }

@@ -126,8 +126,8 @@ func (r *logLoad) dropSuspectTxnEntries(s *segment, end int64, markers bool) err
 // loadProducers loads the state of producers as of the end of the log.
 func (r *logLoad) loadProducers(end int64) error {
 	l := r.log
-	if len(r.snapshots) == 0 && (end == 0 || (r.clean && !r.recovered)) {
-		return nil // as in Apache Kafka: no snapshot after a clean shutdown means no producers
+	if len(r.snapshots) == 0 && end == 0 {
+		return nil
 	}
 	p := producer.NewStateManager(l.partition, r.dir, l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
 	p.SetSnapshots(r.snapshots)
@@ -142,6 +142,7 @@ func (r *logLoad) loadProducers(end int64) error {
 		return err
 	}
 	newest, _ := p.LatestSnapshot()
+	r.doubtLostAborts()
 	if n := r.note; n != nil && n.noProducers && r.txnsFrom == noTxnsDoubted && n.base >= 0 &&
 		n.logEndOffset <= end && n.logEndOffset >= l.logStartOffset.Load() && newest <= n.logEndOffset {
 		// The log had no producers when its progress note (see progressFile) was written, so only the batches after the note
@@ -155,7 +156,8 @@ func (r *logLoad) loadProducers(end int64) error {
 	}
 	r.tidied = r.tidied || len(p.Snapshots()) < len(r.snapshots)
 	l.producersSeen.Store(!p.IsEmpty())
-	if p.IsEmpty() && r.clean && !r.recovered {
+	// A clean stop writes a snapshot at the end. If that is lost, the state stays loaded, so that the next stop writes it again.
+	if p.IsEmpty() && r.clean && !r.recovered && slices.Contains(p.Snapshots(), end) {
 		return nil // producersLocked loads it again when it is needed
 	}
 	l.producers = p
@@ -163,14 +165,40 @@ func (r *logLoad) loadProducers(end int64) error {
 	return nil
 }
 
-// reloadProducers loads the state of producers from a snapshot at or below txnsFrom. Replaying the log from such a
+// doubtLostAborts is for a start after a kill, which trusts the transaction indexes up to the progress note. The checkpoint has checksums
+// only of their older entries. If a file with newer ones is lost or short, readers would take aborted records for committed ones. So the
+// note has the number of all entries, and if there are fewer, those above the recovery point are rebuilt.
+func (r *logLoad) doubtLostAborts() {
+	if r.note == nil || r.note.abortCount == 0 {
+		return
+	}
+	var count int64
+	for _, s := range r.segments {
+		if x := s.txnIndex.Load(); x != nil {
+			entries, _ := x.All() // a file that cannot be read has none
+			if i := slices.IndexFunc(entries, func(t AbortedTxn) bool { return t.LastOffset >= r.note.logEndOffset }); i >= 0 {
+				entries = entries[:i]
+			}
+			count += int64(len(entries))
+		}
+	}
+	if count < r.note.abortCount {
+		r.txnsFrom = min(r.txnsFrom, max(r.recoveryPoint, r.segments[0].baseOffset))
+	}
+}
+
+// reloadProducers loads the state of producers from a snapshot at or below txnsFrom and the progress note. Replaying the log from such a
 // snapshot visits every marker that may be missing from the transaction indexes.
 func (r *logLoad) reloadProducers(p *producer.StateManager, end int64) error {
 	l, recall := r.log, int64(recallSizeAfterCrash)
 	if r.clean {
 		recall = recallSize
 	}
-	err := l.reloadProducersBelowLocked(p, end, r.txnsFrom+1, recall)
+	from := r.txnsFrom
+	if r.note != nil {
+		from = min(from, max(r.note.logEndOffset, r.segments[0].baseOffset)) // retention may have passed the note
+	}
+	err := l.reloadProducersBelowLocked(p, end, from+1, recall)
 	if isCorruptBatch(err) && r.txnsFrom != noTxnsDoubted {
 		l.manager.opts.Logger.Warn("cannot scan for aborted transactions past a corrupt batch", "partition", l.partition, "err", err)
 		err = l.reloadProducersBelowLocked(p, end, math.MaxInt64, recall)

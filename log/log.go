@@ -145,7 +145,7 @@ type Log struct {
 	wasShort             bool                      // the start has found a segment missing, or the end of one
 	cutFiles             atomic.Pointer[[]cutFile] // see cut_tail.go
 	hasLeaderAcks        atomic.Bool               // see leader_acks.go
-	topicIDUnreadable    bool                      // set during loading, before the log is shared
+	lostTopicID          *protocol.UUID            // nil unless the start has found partition.metadata lost; see Log.loadTopicID
 	logStartOffset       atomic.Int64
 	leaderStart          atomic.Int64 // on a follower: the local start offset that the leader last reported
 	highWatermark        atomic.Int64
@@ -226,10 +226,6 @@ func (l *Log) Partition() protocol.TopicPartition { return l.partition }
 
 // TopicID is the id in partition.metadata, or zero.
 func (l *Log) TopicID() protocol.UUID { return uuidOf(l.topicID[0].Load(), l.topicID[1].Load()) }
-
-// TopicIDUnreadable reports whether the log's topic id is unknown because its partition.metadata could not be read at startup. A power cut
-// during a topic's creation leaves such a file. The records may then belong to the current topic, or to a deleted topic of the same name.
-func (l *Log) TopicIDUnreadable() bool { return l.topicIDUnreadable && l.TopicID().IsZero() }
 
 func (l *Log) storeTopicID(id protocol.UUID) {
 	high, low := uuidHalves(id)
@@ -315,6 +311,7 @@ func (l *Log) Err() error {
 //   - If the operation was left half done, this log goes offline, because its state in memory differs from its files.
 //   - If only file descriptors, memory or disk space were lacking, the log stays in service. It is unchanged, and the caller may try
 //     again. The same applies if a read finds that its segment has just been removed.
+//   - If a range of a file is unreadable and the rest of the disk works, the log stays in service too.
 //   - After any other I/O error, this log goes offline.
 //
 // Protocol errors, damaged batches and errors that are already a [StorageError] are returned as they are.
@@ -333,12 +330,21 @@ func (l *Log) fail(op string, err error) error {
 	}
 	dir := l.location.Load().dir
 	op = fmt.Sprintf("%s of %v", op, l.partition)
+	if vfs.IsUnreadable(err) || vfs.IsUnreadableName(err) {
+		if diskErr := dir.checkDisk(); diskErr != nil {
+			return dir.fail(op, diskErr)
+		}
+	}
 	switch {
 	case errors.Is(err, errSegmentGone): // a read ran into a truncation or compaction in progress
 		return &StorageError{Dir: dir.path, Op: op, Err: err, Temporary: true}
+	case vfs.IsUnreadableName(err): // only this log goes offline
 	case vfs.IsDiskError(err):
 		return dir.fail(op, err)
 	case errors.As(err, &unfinished): // take the log offline below, even if the cause was only a shortage
+	case vfs.IsUnreadable(err):
+		dir.warnRateLimited(op, err)
+		return &StorageError{Dir: dir.path, Op: op, Err: err, Temporary: true}
 	case vfs.IsDescriptorOrMemoryShortage(err), vfs.IsDiskFull(err):
 		return dir.fail(op, err)
 	}

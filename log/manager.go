@@ -182,6 +182,8 @@ type Manager struct {
 	checkRate        atomic.Int64 // see SetCheckRate
 	checkRateChanged chan struct{}
 
+	doubtedSegments chan *openSegment // see index_rebuild.go
+
 	askRemovalLimit atomic.Pointer[func(context.Context, []RemovalQuery) []RemovalLimit] // see LimitRemovals
 
 	producerLimit producerLimit
@@ -224,6 +226,7 @@ func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 		broken: make(map[protocol.TopicPartition]*brokenLog), kick: make(chan struct{}, 1),
 	}
 	m.opened, m.checkRateChanged = opts.Now(), make(chan struct{}, 1)
+	m.doubtedSegments = make(chan *openSegment, maxDoubtedSegments)
 	m.codecs = limit.NewWorkPool(opts.Memory.Open(mempool.Codecs))
 	m.groupBuffers.New = func() any { return new([]byte) }
 	m.scanners.New = func() any { return newBatchScanner(scanWindow) }

@@ -31,6 +31,7 @@ type dirLoad struct {
 	own            map[protocol.TopicPartition]int64 // this program's own entries among the recovery points; nil if unknown
 	txnChecksums   map[protocol.TopicPartition]txnChecksums
 	inventories    map[protocol.TopicPartition][]int64
+	topicIDs       topicIDsByName
 	logStarts      map[protocol.TopicPartition]int64
 	highWatermarks map[protocol.TopicPartition]int64
 	leaderAcks     map[protocol.TopicPartition]int64 // this program's own entries among the high watermarks
@@ -207,9 +208,11 @@ func (r *dirLoad) readDirStateFiles() error {
 		return fmt.Errorf("read the journal: %w", err)
 	}
 	if !clean {
-		if r.notes, r.failed, err = d.progress.read(); vfs.IsDiskError(err) {
+		r.notes, r.failed, err = d.progress.read()
+		if vfs.IsDiskError(err) {
 			return err
-		} else if err != nil {
+		}
+		if err != nil {
 			r.manager.opts.Logger.Warn("progress file cannot be read and is ignored", "dir", d.path, "err", err)
 		}
 		d.progress.failed = r.failed // the mark stays as it is until all logs have been written again
@@ -222,8 +225,14 @@ func (r *dirLoad) readDirStateFiles() error {
 		r.txnChecksums = parseTxnChecksums(r.own)
 		r.inventories = parseInventories(r.own)
 	}
-	if r.logStarts, isOurs = r.readCheckpoint(d.logStarts.File); !isOurs && d.journal.hasLogStarts() {
-		r.logStarts, _ = r.readCheckpoint(d.journal.logStarts())
+	var copiedLogStarts map[protocol.TopicPartition]int64
+	r.topicIDs, copiedLogStarts = parseSecondCopies(r.own)
+	r.logStarts, isOurs = r.readCheckpoint(d.logStarts.File)
+	if !isOurs && d.journal.hasLogStarts() {
+		r.logStarts, isOurs = r.readCheckpoint(d.journal.logStarts())
+	}
+	if !isOurs && len(r.logStarts) == 0 {
+		r.logStarts = copiedLogStarts
 	}
 	r.highWatermarks, _ = r.readCheckpoint(d.highWatermarks.File)
 	r.leaderAcks = extractOwnEntries(r.highWatermarks)
@@ -310,13 +319,15 @@ func (r *dirLoad) loadOne(name string) {
 		if suffix == "" {
 			load.txnChecksums, load.inventory = r.txnChecksums[tp], r.inventories[tp]
 		}
+		if suffix == "" && load.hasRecoveryPoint {
+			load.listedTopicID = r.topicIDs[tp.Topic]
+		}
 		if suffix != "" && !r.clean {
 			load.recoveryPoint, load.hasRecoveryPoint = 0, true // it may be that of a later copy, if this one could not be deleted
 		} else if n, ok := r.notes[tp]; ok && suffix == "" {
 			load.note = &n
 			load.lostMemory, load.failed = n.base == baseLostMemory, r.failed || n.base == baseFailed
 		}
-		load.discardStaleProgressNote()
 		if err := load.run(); err != nil {
 			l.closeUnloaded()
 			return err
@@ -370,8 +381,7 @@ func (r *logLoad) discardStaleProgressNote() {
 	if r.note == nil {
 		return
 	}
-	id, err := checkpoint.ReadPartitionMetadata(r.log.fs(), r.dir)
-	if r.note.base < 0 || (err == nil && id != r.note.topicID) {
+	if id := r.log.TopicID(); r.note.base < 0 || (!id.IsZero() && id != r.note.topicID) {
 		r.note = nil
 	}
 }
@@ -408,8 +418,12 @@ func (m *Manager) UnloadedLogs() map[protocol.TopicPartition]protocol.UUID {
 // directory.
 func (r *dirLoad) handleLoadFailure(l *Log, err error) {
 	m := r.manager
-	if vfs.IsDiskError(err) {
-		_ = r.dir.fail("load "+l.partition.String(), err)
+	diskErr := err
+	if vfs.IsUnreadable(err) || vfs.IsUnreadableName(err) {
+		diskErr = r.dir.checkDisk()
+	}
+	if vfs.IsDiskError(diskErr) {
+		_ = r.dir.fail("load "+l.partition.String(), diskErr)
 		return
 	}
 	failure := &brokenLog{StorageError: StorageError{Dir: r.dir.path, Op: "load " + l.partition.String(), Err: err},

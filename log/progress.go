@@ -65,6 +65,7 @@ type progressNote struct {
 	size         int64 // size of the active segment in bytes
 	noProducers  bool  // no producer was known
 	epochs       []EpochEntry
+	abortCount   int64 // entries of all transaction indexes
 }
 
 // Special values of progressNote.base for a log that could not be loaded. They show a later startup that the log has not
@@ -102,6 +103,9 @@ func (n *progressNote) append(dst []byte) []byte {
 	for _, e := range n.epochs {
 		dst = binary.AppendVarint(dst, int64(e.Epoch))
 		dst = binary.AppendVarint(dst, e.StartOffset)
+	}
+	if n.abortCount > 0 {
+		dst = binary.AppendVarint(dst, n.abortCount)
 	}
 	body := dst[start+6:]
 	binary.BigEndian.PutUint32(dst[start:], crc32.Checksum(body, progressTable))
@@ -166,6 +170,9 @@ func parseProgressNote(b []byte) (n progressNote, ok bool) {
 		}
 		n.epochs = append(n.epochs, e)
 	}
+	if len(r.b) > 0 {
+		n.abortCount = r.varint()
+	}
 	n.partition.Partition = int32(partition)
 	return n, !r.bad && partition >= 0 && partition <= math.MaxInt32
 }
@@ -182,7 +189,7 @@ func (p *progressFile) read() (notes map[protocol.TopicPartition]progressNote, f
 		return nil, false, nil
 	}
 	if err != nil {
-		return nil, false, err
+		return nil, vfs.IsUnreadable(err), err // an unreadable file may have the mark of a failure
 	}
 	if p.bootID == "" || !bytes.HasPrefix(b[min(len(b), len(progressMagic)):], []byte(p.bootID)) {
 		return nil, false, nil
@@ -194,7 +201,7 @@ func (p *progressFile) read() (notes map[protocol.TopicPartition]progressNote, f
 	notes = make(map[protocol.TopicPartition]progressNote)
 	for b = b[len(header):]; len(b) >= 6; {
 		length := int(binary.BigEndian.Uint16(b[4:]))
-		if len(b) < 6+length || crc32.Checksum(b[6:6+length], progressTable) != binary.BigEndian.Uint32(b) {
+		if length == 0 || len(b) < 6+length || crc32.Checksum(b[6:6+length], progressTable) != binary.BigEndian.Uint32(b) {
 			// This record or a later one may have invalidated any note. Only the notes that ask for more checks stay.
 			maps.DeleteFunc(notes, func(_ protocol.TopicPartition, n progressNote) bool { return n.base >= 0 })
 			break
@@ -281,7 +288,7 @@ func (p *progressFile) addNotes(logs []*Log) (skipped []*Log, err error) {
 }
 
 func (p *progressFile) appendLocked() error {
-	if _, err := p.file.WriteAt(p.buf, p.size); err != nil {
+	if err := vfs.WriteOver(p.file, p.buf, p.size); err != nil {
 		return err
 	}
 	p.size += int64(len(p.buf))
@@ -407,6 +414,11 @@ func (l *Log) progressNote() progressNote {
 	n := progressNote{
 		partition: l.partition, topicID: l.TopicID(), logEndOffset: end,
 		base: segments.active().baseOffset, size: size, noProducers: !l.producersSeen.Load(),
+	}
+	for i := 0; i < len(segments) && !n.noProducers; i++ {
+		if x := segments[i].txnIndex.Load(); x != nil {
+			n.abortCount += x.Count()
+		}
 	}
 	if l.hasPendingTxns.Load() {
 		n.base = -1 // a start that believed the note would not rebuild the transaction index

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
@@ -50,7 +49,7 @@ type segmentRecovery struct {
 	badTail   error
 
 	markers        bool // the scanned batches include transaction markers
-	timesMayLack   bool // a dropped time index entry may have been a damaged one for the batches before the scan
+	timesMayLack   bool // the time index may have lost entries for the batches before the scan
 	timesDoubted   bool // the time index contradicts the batches
 	indexedTrusted bool // the scan has added an offset index entry below trustedOffset
 
@@ -147,7 +146,7 @@ func (r *segmentRecovery) keepValidIndexEntries() (*activeIndexes, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.timesMayLack = hasMore && (len(times) == 0 || int64(times[len(times)-1].Value) < last)
+	r.timesMayLack = len(times) == 0 || (hasMore && int64(times[len(times)-1].Value) < last)
 	x := &activeIndexes{}
 	if x.offsets, err = index.TruncateAndOpen(fsys, s.path(r.dir, indexSuffix), index.OffsetEntrySize, len(offsets)); err != nil {
 		return nil, err
@@ -215,6 +214,9 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 		}
 		if ok {
 			err = r.checkBatch(o, scan, r.next)
+		}
+		if diskErr := l.checkDiskIfUnreadable(err); diskErr != nil {
+			return diskErr
 		}
 		corrupt, isCorrupt := errors.AsType[*CorruptBatchError](err)
 		switch {
@@ -317,6 +319,9 @@ func (r *segmentRecovery) scanTimestampsBefore(pos int64) error {
 // noteTimestamp raises the segment's largest timestamp to that of the scanner's batch.
 func (r *segmentRecovery) noteTimestamp(scan *batchScanner) error {
 	timestamp, err := r.log.batchTimestamp(r.segment, scan, r.timesDoubted)
+	if errors.Is(err, errUnreadable) { // as for a wrong checksum
+		timestamp, err = r.log.lastModified(r.segment)
+	}
 	if s := r.segment; err == nil && timestamp > s.maxTimestamp.Load() {
 		s.maxTimestamp.Store(timestamp)
 		s.maxTimestampOffset = scan.header.lastOffset
@@ -327,13 +332,8 @@ func (r *segmentRecovery) noteTimestamp(scan *batchScanner) error {
 // epochOf returns the leader epoch of a batch. The journal and the progress note overrule the header, because only their epochs are
 // covered by a checksum.
 func (r *segmentRecovery) epochOf(h *batchHeader) int32 {
-	if epoch, ok := r.load.journaledEpochs[h.baseOffset]; ok {
+	if epoch, ok := r.load.journaledEpochOf(h); ok {
 		return epoch
-	}
-	for _, note := range r.load.syncNotes {
-		if h.epoch >= 0 && note.epoch.StartOffset <= h.baseOffset && h.baseOffset < note.offset {
-			return note.epoch.Epoch
-		}
 	}
 	if noted := r.notedEpochs.EpochForOffset(h.baseOffset); noted >= 0 && h.epoch >= 0 && h.end() <= r.trustedPos {
 		return noted
@@ -423,6 +423,9 @@ func (r *segmentRecovery) checkAgainstNextBatch(scan *batchScanner, next int64) 
 		return false, nil
 	}
 	b, err := scan.peekHeader(h.end())
+	if errors.Is(err, errUnreadable) {
+		return true, nil
+	}
 	if err != nil {
 		return false, err
 	}
@@ -453,24 +456,6 @@ func (r *segmentRecovery) verifyChecksum(scan *batchScanner) ([]byte, error) {
 func offsetConflictError(path string, h *batchHeader, but string, offset int64) error {
 	err := fmt.Errorf("%w: %d to %d, but %s %d", errBatchOffsets, h.baseOffset, h.lastOffset, but, offset)
 	return &CorruptBatchError{Path: path, Pos: h.pos, Err: err}
-}
-
-// rebuildEpochsFromBatches rebuilds the leader epochs from the batch headers. It is used when the epoch file is damaged.
-func (l *Log) rebuildEpochsFromBatches(segments segmentList) (*LeaderEpochCache, error) {
-	epochs := checkpoint.NewEpochCacheForRebuild()
-	for _, s := range segments {
-		err := l.scanSegment(s, 0, func(scan *batchScanner) error {
-			epochs.NoteRecovered(scan.header.epoch, scan.header.baseOffset)
-			return nil
-		})
-		if isCorruptBatch(err) {
-			l.manager.opts.Logger.Warn("found a corrupt segment, leader epochs that start after the corruption are unknown",
-				"partition", l.partition, "baseOffset", s.baseOffset, "err", err)
-		} else if err != nil {
-			return nil, err
-		}
-	}
-	return epochs, nil
 }
 
 // endOfSegment returns the offset after the last batch of a segment that was closed cleanly, with the help of its index. A

@@ -21,10 +21,10 @@ func (l *Log) segmentForAppendLocked(cfg *Config, size, firstOffset, lastOffset,
 }
 
 // shouldRollLocked reports whether an append of size bytes needs a new segment instead of the active segment s. It does if s would become
-// too large, is too old, has a full index, or cannot hold lastOffset.
+// too large, is too old, has a full index, cannot hold lastOffset, or ends with an unreadable page.
 func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTimestamp, nowMs int64) (bool, error) {
 	have := s.size.Load()
-	if !s.canHoldOffset(lastOffset) {
+	if !s.canHoldOffset(lastOffset) || (have > 0 && s.hasUnreadableEnd) {
 		return true, nil
 	}
 	// If the broker has too many segments, a small segment is not rolled, whatever the topic's settings say; see segment_limit.go.

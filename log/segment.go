@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -60,6 +61,8 @@ type segment struct {
 	firstTimestamp     int64        // max timestamp of the first batch; segment.ms counts from it
 	created            int64        // creation time in ms; segment.ms counts from it if the first batch has no timestamp
 	timeDirty          bool         // maxTimestamp may lack its entry in the time index
+	// hasUnreadableEnd says that no append to the file can succeed, see Log.checkEndReadableLocked.
+	hasUnreadableEnd bool
 	// inNewDir is set for the first segment of a newly created directory. No earlier segment can have left index files there, so
 	// openIndexesLocked need not remove any. It clears the flag at its first call.
 	inNewDir        bool
@@ -164,7 +167,7 @@ type openSegment struct {
 	file    *openFile
 	path    string      // path of the .log file when it was opened, for messages
 	used    atomic.Bool // used since the segment cache last cleared this flag
-	doubted atomic.Bool // the offset index was found to be wrong, and a warning has been logged
+	doubted atomic.Bool // a reader has asked for new indexes, see index_rebuild.go
 
 	// indexes is set only for the active segment, once something has been appended. It is nil if the index files are
 	// complete.
@@ -250,14 +253,14 @@ func (o *openSegment) lookupPosition(pos int64) (index.Entry, int, error) {
 
 func (o *openSegment) lookup(target int64, byValue bool) (index.Entry, int, error) {
 	if x := o.indexes.Load(); x != nil {
-		return x.offsets.Lookup(target, byValue)
+		return o.ignoreUnreadableIndex(x.offsets.Lookup(target, byValue))
 	}
 	path := func() string { return o.segment.path(o.log.Dir(), indexSuffix) }
 	e, slot, err := o.cache.Lookup(o.log.fs(), path, index.OffsetEntrySize, target, byValue)
 	if o.segment.gone.Load() {
 		return e, slot, errSegmentGone // the file just read may belong to another segment
 	}
-	return e, slot, err
+	return o.ignoreUnreadableIndex(e, slot, err)
 }
 
 // seekScannerToOffset positions the scanner at or before the batch that contains offset. It uses the position from the offset index
@@ -281,9 +284,8 @@ func (o *openSegment) seekScannerToOffset(scan *batchScanner, offset, end int64)
 	if err != nil && !isCorruptBatch(err) {
 		return err
 	}
-	if !o.doubted.Swap(true) {
-		o.log.manager.opts.Logger.Warn("offset index is invalid and is ignored", "partition", o.log.partition,
-			"file", o.segment.path(o.log.Dir(), indexSuffix), "offset", offset, "entry", e.Value)
+	if !errors.Is(err, errUnreadable) {
+		o.doubtIndexes("an entry points to no batch")
 	}
 	scan.reset(o.file.f, o.path, 0, end)
 	return nil
@@ -295,7 +297,7 @@ var errSegmentGone = fmt.Errorf("the segment is gone: %w", os.ErrNotExist)
 // lookupTime finds the last time index entry whose timestamp is not above timestamp.
 func (o *openSegment) lookupTime(timestamp int64) (index.Entry, int, error) {
 	if x := o.indexes.Load(); x != nil {
-		return x.times.Lookup(timestamp, false)
+		return o.ignoreUnreadableIndex(x.times.Lookup(timestamp, false))
 	}
 	var once index.Cache
 	path := func() string { return o.segment.path(o.log.Dir(), timeIndexSuffix) }
@@ -303,7 +305,13 @@ func (o *openSegment) lookupTime(timestamp int64) (index.Entry, int, error) {
 	if o.segment.gone.Load() {
 		return e, slot, errSegmentGone
 	}
-	return e, slot, err
+	if slot < 0 && err == nil && o.segment.maxTimestamp.Load() >= 0 {
+		// A complete time index has at least the entry for the segment's largest timestamp.
+		if _, last, err := once.Lookup(o.log.fs(), path, index.TimeEntrySize, math.MaxInt64-1, false); last < 0 && err == nil {
+			o.doubtIndexes("the time index is empty or missing")
+		}
+	}
+	return o.ignoreUnreadableIndex(e, slot, err)
 }
 
 // acquireSegment opens the segment if necessary and returns it with a reference to its file, which the caller must release. If

@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Below the dense offset (dense.go), a missing segment looks like a gap that compaction has left. So the recovery point checkpoint
-// has an inventory of the segments there, and a start takes the absence of one for a loss.
+// has an inventory of the segments there, and a start takes one that is missing or empty for a loss.
 //
 // Invariant: the log never removes a listed segment from between two others. That costs no sync of its own:
 //
@@ -90,8 +91,28 @@ func parseInventories(own map[protocol.TopicPartition]int64) map[protocol.TopicP
 	return all
 }
 
-// findLostSegments adds the listed segments that are missing behind the first one to r.orphans.
-func (r *logLoad) findLostSegments() {
+// findLostSegments adds the segments that should have batches to r.orphans, if they are empty, or are missing behind the first one.
+func (r *logLoad) findLostSegments() error {
+	r.findLostListedSegments()
+	// The inventory lacks the segments of Apache Kafka, and those of the last pass of compaction before a crash. But the time index of a
+	// closed segment has an entry only if the segment has batches. Above the recovery point, a power cut can have taken the batches.
+	for i, s := range r.segments[:max(0, len(r.segments)-1)] {
+		wasSynced := r.clean || r.segments[i+1].baseOffset <= r.recoveryPoint
+		if s.size.Load() > 0 || !wasSynced {
+			continue
+		}
+		last, _, err := index.LastEntry(r.log.fs(), s.path(r.dir, timeIndexSuffix), index.TimeEntrySize)
+		if err != nil {
+			return err
+		}
+		if last.Key > 0 {
+			r.orphans = append(r.orphans, s.baseOffset)
+		}
+	}
+	return nil
+}
+
+func (r *logLoad) findLostListedSegments() {
 	if len(r.inventory) == 0 || len(r.segments) == 0 {
 		return
 	}
@@ -102,7 +123,8 @@ func (r *logLoad) findLostSegments() {
 		}
 	}
 	for _, base := range listed {
-		if base < r.segments[0].baseOffset || r.segments.hasBase(base) {
+		i := r.segments.floor(base)
+		if i < 0 || (r.segments[i].baseOffset == base && r.segments[i].size.Load() > 0) {
 			continue
 		}
 		// Apache Kafka may have merged the segment, and have been killed before it wrote any checkpoint.

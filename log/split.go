@@ -177,7 +177,7 @@ func copyRangeToNewFile(fsys FS, from, to string, pos, size int64) error {
 	if err != nil {
 		return err
 	}
-	if _, err = io.CopyN(io.NewOffsetWriter(out, 0), io.NewSectionReader(in, pos, size), size); err == nil {
+	if _, err = io.CopyN(io.NewOffsetWriter(out, 0), io.NewSectionReader(vfs.ZerosForUnreadable{File: in}, pos, size), size); err == nil {
 		err = vfs.SyncFile(out)
 	}
 	if err = errors.Join(err, out.Close()); err != nil {

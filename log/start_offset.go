@@ -69,6 +69,7 @@ func (l *Log) raiseLogStartLocked(offset int64, reason string) error {
 		l.updateFirstUnstableLocked()
 	}
 	l.location.Load().dir.logStarts.changed.Store(true)
+	l.location.Load().dir.recoveryPoints.changed.Store(true) // it has a copy, see second_copies.go
 	l.manager.opts.Logger.Info("incremented log start offset", "partition", l.partition, "offset", offset, "reason", reason)
 	return nil
 }

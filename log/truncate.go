@@ -328,7 +328,10 @@ func (l *Log) lowerStartLocked(offset int64) error {
 		return nil
 	}
 	l.logStartOffset.Store(max(offset, (*l.segments.Load())[0].baseOffset))
-	err := dir.logStarts.write()
+	err := dir.recoveryPoints.write() // it has a copy, see second_copies.go
+	if err == nil {
+		err = dir.logStarts.write()
+	}
 	if err != nil {
 		l.logStartOffset.Store(start) // so that the next try writes it
 	}
@@ -373,7 +376,7 @@ func (l *Log) truncateSegmentLocked(t *truncation) error {
 	if err := o.file.f.Truncate(pos); err != nil {
 		return err
 	}
-	s.bytesSinceIndex = 0
+	s.bytesSinceIndex, s.hasUnreadableEnd = 0, false
 	if pos == 0 {
 		s.firstTimestamp, s.created = timestampUnknown, l.manager.nowMs()
 	}
@@ -387,17 +390,11 @@ func (l *Log) truncateSegmentLocked(t *truncation) error {
 // truncateIndexes removes the entries for offset and above.
 func truncateIndexes(x *activeIndexes, s *segment, offset int64) error {
 	relative := offset - s.baseOffset
-	for _, each := range []struct {
-		x       *index.Sparse
-		byValue bool
-	}{{x.offsets, false}, {x.times, true}} {
-		_, slot, err := each.x.Lookup(relative-1, each.byValue)
-		if err == nil {
-			err = each.x.Truncate(slot + 1)
-		}
-		if err != nil {
-			return err
-		}
+	if err := x.offsets.TruncateAbove(relative-1, false); err != nil {
+		return err
+	}
+	if err := x.times.TruncateAbove(relative-1, true); err != nil {
+		return err
 	}
 	x.lastTime = index.Entry{Key: noTimestamp}
 	if e, ok := x.times.Last(); ok {
@@ -410,7 +407,7 @@ func truncateIndexes(x *activeIndexes, s *segment, offset int64) error {
 // time index entry or that of a later batch.
 func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegment) error {
 	largest, at := x.lastTime.Key, s.baseOffset+int64(x.lastTime.Value)
-	e, _, err := x.offsets.Lookup(int64(x.lastTime.Value), false)
+	e, _, err := o.ignoreUnreadableIndex(x.offsets.Lookup(int64(x.lastTime.Value), false))
 	if err != nil {
 		return err
 	}

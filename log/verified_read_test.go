@@ -40,7 +40,7 @@ func (w *sectorFS) OpenFile(name string, flag int, perm fs.FileMode) (File, erro
 
 func (f sectorFile) ReadAt(p []byte, pos int64) (int, error) {
 	if bad := f.fsys.badPage * pageSize; f.path == f.fsys.badPath && pos < bad+pageSize && bad < pos+int64(len(p)) {
-		return 0, syscall.EIO
+		return 0, &fs.PathError{Op: "read", Path: f.path, Err: syscall.EIO}
 	}
 	f.fsys.readBytes += int64(len(p))
 	return f.File.ReadAt(p, pos)

@@ -341,7 +341,7 @@ func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log,
 		case id == p.TopicID, p.TopicID.IsZero():
 			l.SetConfig(cfg)
 			return l, nil
-		case id.IsZero() && (inSync || !l.TopicIDUnreadable()):
+		case id.IsZero() && (inSync || !l.MayBeOfAnotherTopic(p.TopicID)):
 			if err := l.SetTopicID(p.TopicID); err != nil {
 				return nil, err
 			}

@@ -25,7 +25,7 @@ func ReadCleanShutdown(fsys vfs.FS, dir string) (clean bool, epoch int64, err er
 		return false, -1, err
 	}
 	b, err := vfs.ReadFile(fsys, path, cleanShutdownMaxSize)
-	if err != nil {
+	if err != nil && !vfs.IsUnreadable(err) {
 		return false, -1, err
 	}
 	marker := struct {

@@ -29,7 +29,8 @@ type Entry struct {
 	Value uint32
 }
 
-func appendIndexEntry(dst []byte, entrySize int, e Entry) []byte {
+// AppendEntry appends the bytes of an entry to dst.
+func AppendEntry(dst []byte, entrySize int, e Entry) []byte {
 	if entrySize == OffsetEntrySize {
 		dst = binary.BigEndian.AppendUint32(dst, uint32(e.Key))
 	} else {
@@ -111,12 +112,15 @@ func OpenSparse(fsys vfs.FS, path string, entrySize int) (*Sparse, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // read only
-	count, err := indexFileCount(f, entrySize)
-	if err != nil {
-		return nil, err
-	}
 	x := newSparseIndex(fsys, path, entrySize)
-	return x, x.reload(f, count)
+	count, err := indexFileCount(f, entrySize)
+	if err == nil {
+		err = x.reload(f, count)
+	}
+	if vfs.IsUnreadable(err) { // lookups work with any subset of the entries
+		return TruncateAndOpen(fsys, path, entrySize, 0)
+	}
+	return x, err
 }
 
 // TruncateAndOpen truncates an index file after its first count entries and opens it.
@@ -253,10 +257,10 @@ func (x *Sparse) Write() error {
 	}
 	b := make([]byte, 0, (t.base+n-x.written)*x.entrySize)
 	for _, e := range t.entries[x.written-t.base : n] {
-		b = appendIndexEntry(b, x.entrySize, e)
+		b = AppendEntry(b, x.entrySize, e)
 	}
 	if len(b) > 0 {
-		_, err = f.WriteAt(b, int64(x.written)*int64(x.entrySize))
+		err = vfs.WriteOver(f, b, int64(x.written)*int64(x.entrySize))
 	}
 	closeErr := f.Close()
 	if err := cmp.Or(err, closeErr); err != nil {
@@ -281,10 +285,23 @@ func (x *Sparse) Truncate(count int) error {
 		return err
 	}
 	defer f.Close() //nolint:errcheck // a truncation leaves nothing to write back
+	// The entries that stay in memory are read first, because a truncation into an unreadable page fails like a failed disk.
+	if _, err := readIndexEntries(f, x.entrySize, max(0, count-tailKept), count); vfs.IsUnreadable(err) {
+		count = 0
+	}
 	if err := f.Truncate(int64(count) * int64(x.entrySize)); err != nil {
 		return err
 	}
 	return x.reload(f, count)
+}
+
+// TruncateAbove removes the entries whose key (or value, if byValue is set) is above target. If the file is unreadable, it removes all.
+func (x *Sparse) TruncateAbove(target int64, byValue bool) error {
+	_, slot, err := x.Lookup(target, byValue)
+	if err != nil && !vfs.IsUnreadable(err) {
+		return err
+	}
+	return x.Truncate(slot + 1)
 }
 
 // Lookup returns the last entry whose key (or value, if byValue is set) is not above target. slot is the entry's position
@@ -418,7 +435,7 @@ func readIndexPiece(fsys vfs.FS, path string, entrySize, count int, target int64
 	return p, nil
 }
 
-// LastEntry reads the newest entry of a file.
+// LastEntry reads the newest entry of a file. A file that is missing, or whose end is unreadable, has no entries.
 func LastEntry(fsys vfs.FS, path string, entrySize int) (e Entry, count int, err error) {
 	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
@@ -428,23 +445,26 @@ func LastEntry(fsys vfs.FS, path string, entrySize int) (e Entry, count int, err
 		return Entry{}, 0, err
 	}
 	defer f.Close() //nolint:errcheck // read only
-	if count, err = indexFileCount(f, entrySize); err != nil || count == 0 {
-		return Entry{}, 0, err
+	var entries []Entry
+	if count, err = indexFileCount(f, entrySize); err == nil && count > 0 {
+		entries, err = readIndexEntries(f, entrySize, count-1, count)
 	}
-	entries, err := readIndexEntries(f, entrySize, count-1, count)
-	if err != nil {
-		return Entry{}, 0, err
+	if len(entries) > 0 {
+		return entries[0], count, nil
 	}
-	return entries[0], count, nil
+	if vfs.IsUnreadable(err) {
+		err = nil
+	}
+	return Entry{}, 0, err
 }
 
 // ValidPrefix reads an index file that a crash may have damaged, and returns its entries up to the first implausible one. Keys
 // must ascend strictly, values must not descend (in an offset index they must ascend strictly), and fits must accept the entry.
 // So it also stops at the zeros with which Apache Kafka pads its index files. hasMore reports that it has stopped at an entry
-// that is not such padding.
+// that is not such padding. A file that is missing or unreadable has no entries.
 func ValidPrefix(fsys vfs.FS, path string, entrySize int, fits func(Entry) bool) (entries []Entry, hasMore bool, err error) {
 	b, err := vfs.ReadFile(fsys, path, 1<<30)
-	if errors.Is(err, os.ErrNotExist) {
+	if errors.Is(err, os.ErrNotExist) || vfs.IsUnreadable(err) {
 		return nil, false, nil
 	}
 	if err != nil {

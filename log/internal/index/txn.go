@@ -153,6 +153,13 @@ func (x *Txn) Checksum() int64 {
 	return x.file.checksum()
 }
 
+// Count returns the number of entries that the file is known to have.
+func (x *Txn) Count() int64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return max(x.file.size, 0) / AbortedTxnSize
+}
+
 // Expect marks the index as corrupt unless it begins with the entries that it had when [Txn.Checksum] returned checksum.
 func (x *Txn) Expect(checksum int64) error {
 	if err := x.loadEndIfUnknown(); err != nil || x.file.checksum() == checksum {
@@ -235,6 +242,9 @@ func (x *Txn) eachInFile(path string, want txnFile, fn func(AbortedTxn) bool) er
 			b = b[:min(int64(len(b)), size-position)]
 		}
 		n, err := f.ReadAt(b, position)
+		if vfs.IsUnreadable(err) {
+			return corrupt("is unreadable")
+		}
 		if err != nil && err != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			return fmt.Errorf("read transaction index: %w", err)
 		}
@@ -299,12 +309,12 @@ func (x *Txn) write(t AbortedTxn) error {
 	if t.LastOffset <= x.file.lastOffset {
 		return fmt.Errorf("append to transaction index %s: last offset %d is not above %d", x.path, t.LastOffset, x.file.lastOffset)
 	}
-	f, err := x.fs.OpenFile(x.path, os.O_WRONLY|os.O_CREATE, 0o644)
+	f, err := x.fs.OpenFile(x.path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return fmt.Errorf("append to transaction index: %w", err)
 	}
 	file := x.file
-	_, err = f.WriteAt(file.add(t), x.file.size)
+	err = vfs.WriteOver(f, file.add(t), x.file.size)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("append to transaction index: %w", err)
 	}

@@ -296,6 +296,9 @@ func (m *StateManager) loadNewestSnapshot(logStartOffset, below int64, limit His
 
 func readProducerSnapshot(fsys vfs.FS, path string) ([]SnapshotEntry, error) {
 	b, err := vfs.ReadFile(fsys, path, snapshotMaxFileSize)
+	if vfs.IsUnreadable(err) {
+		return nil, fmt.Errorf("%w: %s", ErrCorruptSnapshot, err.Error())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read producer snapshot: %w", err)
 	}

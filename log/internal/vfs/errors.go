@@ -3,23 +3,37 @@ package vfs
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"syscall"
 )
 
 // IsDiskError reports whether an error means that a disk or file system does not work. Errors that concern one file, and a
-// lack of disk space, memory or descriptors, are not disk errors. Every failed sync is a disk error, because it is then
-// unknown what is on the disk.
+// lack of disk space, memory or descriptors, are not disk errors. Nor is an unreadable range. Every failed sync is a disk error, because
+// it is then unknown what is on the disk.
 func IsDiskError(err error) bool {
-	var failed *SyncError
-	return errors.As(err, &failed) || isAnyOfErrors(err, syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENXIO, syscall.ENOTCONN) ||
+	if errors.As(err, new(*SyncError)) {
+		return true
+	}
+	isOfDisk := isAnyOfErrors(err, syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENXIO, syscall.ENOTCONN) ||
 		isAnyOfErrors(err, diskErrors...)
+	return isOfDisk && !IsUnreadable(err)
 }
 
 // IsUnreadable reports whether a read has failed because the disk cannot deliver those bytes. That is what a bad sector does, and on btrfs
 // and ZFS each flipped bit. It says nothing about the rest of the disk, so a reader treats it like a wrong checksum.
-func IsUnreadable(err error) bool {
+func IsUnreadable(err error) bool { return hasFailedToRead(err, "read") }
+
+// IsUnreadableName is like [IsUnreadable] for the blocks in which a file system keeps a directory, or the attributes of a file.
+func IsUnreadableName(err error) bool {
+	return hasFailedToRead(err, "open", "stat", "lstat", "readdir", "readdirent")
+}
+
+func hasFailedToRead(err error, operations ...string) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
-	return ok && failed.Op == "read" && (errors.Is(failed.Err, syscall.EIO) || isAnyOfErrors(failed.Err, unreadableErrors...))
+	if !ok || !slices.Contains(operations, failed.Op) || errors.As(err, new(*SyncError)) {
+		return false
+	}
+	return errors.Is(failed.Err, syscall.EIO) || isAnyOfErrors(failed.Err, unreadableErrors...)
 }
 
 // IsDescriptorOrMemoryShortage reports whether descriptors or memory were lacking for a moment. The disk is not at fault, and the
