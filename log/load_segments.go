@@ -8,11 +8,7 @@ import (
 // recoverSegments checks and repairs the segments that may be damaged, and returns the log end offset.
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
-	journaled := r.journal[journalKey{l.probableTopicID(), l.partition.Partition}]
-	r.journaled, r.journaledEpochs, r.syncNotes = journaled.records, journaled.epochs(), journaled.notedEpochs
-	if r.keepsEnd {
-		r.journalEnd = journaled.syncedEnd()
-	}
+	r.takeJournal()
 	if err := r.replaceMissingFirstSegment(); err != nil {
 		return 0, err
 	}

@@ -244,7 +244,7 @@ func (r *dirLoad) readDirStateFiles() error {
 		// A sync of the file system reports the write errors of all files once, also those that the sync of a file has
 		// reported. So it finds an error that the last process got, but was killed before it could mark. And if a later
 		// sync were the first, an old error would take the directory offline.
-		if syncAll := d.fileSystemSyncFunc(1, 1); (len(r.names) > 0 || r.failed) && syncAll != nil && syncAll() != nil {
+		if (len(r.names) > 0 || r.failed) && d.hasEarlierWriteError() {
 			r.failed = true
 			clear(r.notes)
 			d.progress.markFailed()
