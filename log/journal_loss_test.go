@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // A round finds no room in the journal while an earlier round is under way. The next round finds room. If it took the log's later batches,
@@ -152,6 +153,134 @@ func TestFramesShareNoPhysicalSector(t *testing.T) {
 	}
 	if writes.Load() < 3 {
 		t.Errorf("%d writes to the journal", writes.Load())
+	}
+}
+
+// The log has six records, which only the journal has synced. The checkpoint of the high watermarks knows of four.
+func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
+	const file, block = "/d/" + JournalDirName + "/1", journalBlockSize
+	unreadable := func(pos, size int64) func(*testing.T, *crashfs.Disk) {
+		return func(t *testing.T, d *crashfs.Disk) { noError(t, d.MakeUnreadable(file, pos, size)) }
+	}
+	shorten := func(size int64) func(*testing.T, *crashfs.Disk) {
+		return func(t *testing.T, d *crashfs.Disk) {
+			f, err := d.OpenFile(file, os.O_RDWR, 0)
+			noError(t, err)
+			noError(t, f.Truncate(size))
+		}
+	}
+	for _, tt := range []struct {
+		name  string
+		fault func(*testing.T, *crashfs.Disk)
+		end   int64
+		holes []OffsetRange
+	}{
+		{"missing", func(t *testing.T, d *crashfs.Disk) { noError(t, d.Remove(file)) }, 4, []OffsetRange{{0, 4}}},
+		{"missing directory", func(t *testing.T, d *crashfs.Disk) { noError(t, d.RemoveAll(path.Dir(file))) }, 4, []OffsetRange{{0, 4}}},
+		{"empty", shorten(0), 4, []OffsetRange{{0, 4}}},
+		{"short", shorten(3 * block), 4, []OffsetRange{{2, 4}}},
+		{"unreadable", unreadable(0, 1<<20), 4, []OffsetRange{{0, 4}}},
+		{"unreadable header", unreadable(0, 512), 6, nil},
+		{"unreadable frame", unreadable(3*block, 512), 6, []OffsetRange{{2, 3}}},
+		{"unreadable last frame", unreadable(6*block, 512), 5, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			disk := crashfs.New(crashfs.PerDirectory)
+			options := func(boot string) func(*ManagerOptions) {
+				return func(o *ManagerOptions) { o.NoBackground, o.BootID = true, boot }
+			}
+			m, logs := openPartitions(t, disk, 1, options("1"))
+			for range 6 {
+				appendDurably(t, logs[0])
+			}
+			logs[0].highWatermark.Store(4)
+			noError(t, m.dirs[0].highWatermarks.write())
+			kill(m)
+
+			cut := disk.Synced()
+			tt.fault(t, cut)
+			m, logs = openPartitions(t, cut, 1, options("2"))
+			if !logs[0].IsShort() {
+				t.Error("the log counts as complete")
+			}
+			wantHoles(t, logs[0], tt.end, tt.holes...)
+			kill(m)
+			if entries, _ := cut.ReadDir("/d"); containsJournal(entries) {
+				t.Errorf("the start has left %v", entries)
+			}
+
+			// After a kill the page cache has all batches, so nothing is lost.
+			killed := disk.AfterKill()
+			tt.fault(t, killed)
+			m, logs = openPartitions(t, killed, 1, options("1"))
+			defer kill(m)
+			if logs[0].IsShort() {
+				t.Error("after a kill, the log counts as short")
+			}
+			wantHoles(t, logs[0], 6)
+		})
+	}
+}
+
+// The segment has lost its last batches, and its last page cannot be read. The journal has all of them.
+func TestJournalRestoresBatchesInAnUnreadablePage(t *testing.T) {
+	disk := crashfs.New(crashfs.PerDirectory)
+	m, logs := openPartitions(t, disk, 1, func(o *ManagerOptions) { o.NoBackground = true })
+	for i := range 40 {
+		appendDurably(t, logs[0])
+		if i == 30 {
+			noError(t, logs[0].syncBatches())
+		}
+	}
+	kill(m)
+	cut := disk.Synced()
+	noError(t, cut.MakeUnreadable(path.Join(logs[0].Dir(), segmentName(0, logSuffix)), 4096, 512))
+	wantHoles(t, reopen(t, cut).Get(logs[0].partition), 40)
+}
+
+// The journal copies new batches from their segment. If they cannot be read, the log syncs its own file.
+func TestUnreadableBatchesAreSyncedWithoutTheJournal(t *testing.T) {
+	disk := crashfs.New(crashfs.PerDirectory)
+	m, logs := openPartitions(t, disk, 1, nil)
+	defer kill(m)
+	l := logs[0]
+	appendDurably(t, l)
+	mustAppend(t, l, testBatch(t, 1, 200_000, 1))
+	noError(t, disk.MakeUnreadable(path.Join(l.Dir(), segmentName(0, logSuffix)), 8192, 512))
+	appendDurably(t, l)
+	if l.Err() != nil || l.syncedOffset.Load() != 3 {
+		t.Errorf("the log is synced below %d, and has the error %v", l.syncedOffset.Load(), l.Err())
+	}
+}
+
+// Apache Kafka's failed start empties the checkpoint, so there are two copies. One of them is enough.
+func TestLogStartOffsetsSurviveTheLossOfOneCopy(t *testing.T) {
+	disk := crashfs.New(crashfs.PerDirectory)
+	m, logs := openPartitions(t, disk, 1, func(o *ManagerOptions) { o.NoBackground = true })
+	for range 3 {
+		appendDurably(t, logs[0])
+	}
+	logs[0].logStartOffset.Store(2)
+	noError(t, m.dirs[0].logStarts.write())
+	kill(m)
+	copies := []string{"/d/" + LogStartCheckpointName, m.dirs[0].journal.logStartsPath()}
+	for name, lose := range map[string]func(*crashfs.Disk, string) error{
+		"missing":    (*crashfs.Disk).Remove,
+		"unreadable": func(d *crashfs.Disk, file string) error { return d.MakeUnreadable(file, 0, 512) },
+		"empty":      func(d *crashfs.Disk, file string) error { return vfs.WriteFile(d, file, nil, true) },
+	} {
+		for first := range copies {
+			next := disk
+			for _, file := range []string{copies[first], copies[1-first]} { // the first start has written the lost one again
+				next = next.Synced()
+				noError(t, lose(next, file))
+				m := reopen(t, next)
+				if start := m.Get(logs[0].partition).LocalStartOffset(); start != 2 {
+					t.Errorf("%s is %s: the log starts at %d", file, name, start)
+				}
+				kill(m)
+			}
+		}
 	}
 }
 

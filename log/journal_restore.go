@@ -3,6 +3,8 @@ package log
 import (
 	"bytes"
 	"cmp"
+	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -123,8 +125,8 @@ func (j *journal) readFile(f *journalFile) (journalContent, error) {
 		return journalContent{}, err
 	}
 	b := make([]byte, min(info.Size(), 4*journalMaxFileSize))
-	badPages, err := readAround(file, b)
-	if err != nil {
+	_, badPages, err := vfs.ReadAround(file, b, 0)
+	if err != nil && !errors.Is(err, io.EOF) {
 		return journalContent{}, err
 	}
 	c := parseJournal(b)
@@ -133,18 +135,6 @@ func (j *journal) readFile(f *journalFile) (journalContent, error) {
 	c.isIncomplete = badPages > 0 || (f.marker != "" && (info.Size() < f.capacity || lacksHeader))
 	// A killed process may have voided records or changed the salt without a sync, and a power cut would undo that.
 	return c, vfs.SyncFile(file)
-}
-
-func readAround(f File, b []byte) (bad int, err error) {
-	s := salvagedFile{File: f}
-	for pos := 0; pos < len(b); pos += 4096 {
-		s.badPages = nil
-		if _, err := s.ReadAt(b[pos:min(len(b), pos+4096)], int64(pos)); err != nil {
-			return 0, err
-		}
-		bad += len(s.badPages)
-	}
-	return bad, nil
 }
 
 // takeJournal gives the load what the journal has of its log.
@@ -313,7 +303,7 @@ func (r *logLoad) writeRestored(o *openSegment, pos, from int64, lost *lostBatch
 		return err
 	}
 	for _, batch := range lost.batches {
-		if _, err := o.file.f.WriteAt(batch, pos); err != nil {
+		if err := vfs.WriteOver(o.file.f, batch, pos); err != nil {
 			return err
 		}
 		pos += int64(len(batch))
@@ -387,7 +377,9 @@ func (r *logLoad) continuesSegment(lost *lostBatches, o *openSegment, size int64
 		return false, nil
 	}
 	last, err := o.file.appendRange(nil, size-want, want)
-	if err != nil {
+	if vfs.IsUnreadable(err) {
+		return true, nil // that is damage too
+	} else if err != nil {
 		return false, err
 	}
 	// Damage must not count as the work of another program, which would have changed both the checksum and what it covers.
