@@ -10,7 +10,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -124,8 +126,8 @@ func (s *walSegment) findBatches() error {
 	}
 }
 
-// Read returns the record at an offset. If it is missing or damaged, the error is a [CorruptBatchError]. A batch's checksum
-// does not cover its offset, so a caller that must detect a misplaced batch repeats the offset in the record.
+// Read returns the record at an offset. If it is missing, damaged or unreadable, the error is a [CorruptBatchError]. A batch's
+// checksum does not cover its offset, so a caller that must detect a misplaced batch repeats the offset in the record.
 func (w *WAL) Read(offset int64) (record protocol.Record, err error) {
 	s, from, to := w.locate(offset)
 	if s == nil {
@@ -135,8 +137,8 @@ func (w *WAL) Read(offset int64) (record protocol.Record, err error) {
 		return record, &CorruptBatchError{Path: s.path, Pos: from, Err: fmt.Errorf("offset %d is neither here nor in a later segment", offset)}
 	}
 	batch := make([]byte, to-from)
-	n, err := s.file.ReadAt(batch, from)
-	if err != nil && !errors.Is(err, io.EOF) {
+	n, err := s.readAt(batch, from)
+	if err != nil {
 		return record, err
 	}
 	record, err = parseWALBatch(batch[:n], offset)
@@ -144,6 +146,18 @@ func (w *WAL) Read(offset int64) (record protocol.Record, err error) {
 		return record, &CorruptBatchError{Path: s.path, Pos: from, Err: err}
 	}
 	return record, nil
+}
+
+// readAt reads up to the end of the file. Unreadable bytes cause a [CorruptBatchError].
+func (s *walSegment) readAt(b []byte, pos int64) (int, error) {
+	n, err := s.file.ReadAt(b, pos)
+	switch {
+	case errors.Is(err, io.EOF):
+		return n, nil
+	case vfs.IsUnreadable(err):
+		return n, &CorruptBatchError{Path: s.path, Pos: pos, Err: err}
+	}
+	return n, err
 }
 
 // locate returns the segment that should have an offset, or nil, and the range of the batch in it.
@@ -189,8 +203,8 @@ func (w *WAL) CheckTail(end int64) error {
 		}
 		rest := make([]byte, min(walZeroedSize, s.fileSize))
 		for pos := s.position(end); pos < s.fileSize; pos += int64(len(rest)) {
-			n, err := s.file.ReadAt(rest, pos)
-			if err != nil && !errors.Is(err, io.EOF) {
+			n, err := s.readAt(rest, pos)
+			if err != nil {
 				return err
 			}
 			if bytes.Count(rest[:n], []byte{0}) < n {
@@ -216,7 +230,14 @@ func (w *WAL) Recover(synced, end int64) error {
 			return err
 		}
 	}
-	return w.TruncateTo(end)
+	if err := w.TruncateTo(end); err != nil || len(w.segments) == 0 {
+		return err
+	}
+	// An earlier program may have created the active segment, or it was copied here.
+	s := w.active()
+	var err error
+	s.file, err = env.KeepInPlace(w.fs, s.file, s.path, w.segmentSize)
+	return err
 }
 
 // Append writes records, whose offsets must continue the WAL. An empty WAL may begin at any offset. Only Offset, Timestamp,
@@ -278,8 +299,10 @@ func (w *WAL) roll(baseOffset int64) error {
 }
 
 // reserveSpace allocates the disk space of the whole active segment, so that appends go on when other files fill the disk.
+// On btrfs an append would still need space, because it overwrites zeros. So a new segment is told to be overwritten in place.
 func (w *WAL) reserveSpace() {
 	if f := w.active().file.OS(); f != nil {
+		platform.DisableCopyOnWrite(f)
 		platform.ReserveSpace(f, w.segmentSize)
 	}
 }

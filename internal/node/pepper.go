@@ -19,14 +19,16 @@ import (
 // client that a user does not exist.
 const pepperName = "scram-salts"
 
-// loadOrCreatePepper returns the secret from the file in dir, and creates the file if it is missing. A file of the wrong size is
-// replaced; only a manual change or a failing disk can cause that. A new file is synced if durable is true.
+// loadOrCreatePepper returns the secret from the file in dir, and creates the file if it is missing. A file that has the wrong size or
+// cannot be read is replaced; only a manual change or a failing disk can cause that. A new file is synced if durable is true.
 func loadOrCreatePepper(fsys env.FS, dir string, durable bool) (auth.Secret, error) {
 	path := filepath.Join(dir, pepperName)
 	info, err := fsys.Lstat(path)
 	if err == nil && info.Mode().IsRegular() && info.Size() == sha512.Size {
 		b, err := env.ReadFile(fsys, path)
-		return auth.NewSecret(string(b)), err
+		if failed, ok := errors.AsType[*fs.PathError](err); !ok || failed.Op != "read" {
+			return auth.NewSecret(string(b)), err
+		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return auth.Secret{}, err

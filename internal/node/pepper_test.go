@@ -7,7 +7,26 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 )
+
+// No login depends on the secret, so its loss must not prevent a start.
+func TestUnreadablePepperIsReplaced(t *testing.T) {
+	disk := crashfs.New(crashfs.PerDirectory, "/d")
+	if _, err := loadOrCreatePepper(disk, "/d", true); err != nil {
+		t.Fatal(err)
+	}
+	if err := disk.MakeUnreadable("/d/"+pepperName, 0, 512); err != nil {
+		t.Fatal(err)
+	}
+	anew, err := loadOrCreatePepper(disk, "/d", true)
+	if err != nil || anew.IsEmpty() {
+		t.Fatal(err)
+	}
+	if again, err := loadOrCreatePepper(disk, "/d", true); err != nil || !again.Equal(anew) {
+		t.Fatalf("it has changed again: %v", err)
+	}
+}
 
 // The secret that salts are made from survives restarts, is readable only for its owner, and is
 // made anew only if no usable one is left.

@@ -52,8 +52,9 @@ func Open(fsys log.FS, dir string, segmentSize int64) (*Log, error) {
 		return nil, err
 	}
 	// Only a torn first write leaves no valid copy, and nothing else has been written then.
-	if files.generation == 0 && (!files.hasEmpty || hasLogOrSnapshot(fsys, dir)) {
-		damage := &DamageError{Err: fmt.Errorf("neither %s nor %s has a valid checksum", filepath.Join(dir, stateNames[0]), stateNames[1])}
+	mayBeTorn := files.hasEmpty && !slices.Contains(files.unreadable[:], true)
+	if files.generation == 0 && (!mayBeTorn || hasLogOrSnapshot(fsys, dir)) {
+		damage := &DamageError{Err: fmt.Errorf("neither %s nor %s can be read with a valid checksum", filepath.Join(dir, stateNames[0]), stateNames[1])}
 		return nil, errors.Join(damage, files.close())
 	}
 	wal, err := log.OpenWAL(fsys, dir, segmentSize)
@@ -102,6 +103,13 @@ func (l *Log) scanLocked(from uint64, see func(*raft.Log)) (end uint64, err erro
 // Recover verifies all entries, and finishes what a crash has interrupted. A new store gets newID as its directory id. After
 // a [DamageError], no file has changed.
 func (l *Log) Recover(newID protocol.UUID, logger *slog.Logger) error {
+	if err := l.recoverFiles(newID, logger); err != nil {
+		return err
+	}
+	return l.change(func(*state) error { return l.files.keepInPlace(l.fs, l.dir) })
+}
+
+func (l *Log) recoverFiles(newID protocol.UUID, logger *slog.Logger) error {
 	return l.change(func(s *state) error {
 		if l.files.generation == 0 {
 			s.DirectoryID = newID

@@ -101,12 +101,12 @@ func (s *Snapshots) readMeta(ref snapshotRef) (*snapshotMeta, error) {
 	return meta, json.Unmarshal(content, meta)
 }
 
-// snapshotError returns a DamageError, unless the file exists and could not be read, for example for lack of descriptors.
+// snapshotError returns a DamageError, unless the file exists and could not be opened, for example for lack of descriptors.
 func snapshotError(path string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return &DamageError{Err: err}
 	}
-	if _, ok := errors.AsType[*fs.PathError](err); ok {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Op != "read" {
 		return err
 	}
 	return &DamageError{Err: fmt.Errorf("%s: %w", path, err)}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -43,6 +44,7 @@ const (
 	stateHeaderSize = 20
 	stateBlockSize  = 512 // files are padded to whole sectors, so that a write seldom changes their size
 	maxStateSize    = 1 << 20
+	pageSize        = 4096
 )
 
 var stateNames = [2]string{"meta.0", "meta.1"}
@@ -58,11 +60,12 @@ var errChecksum = errors.New("wrong checksum")
 type stateFiles struct {
 	lock       io.Closer
 	files      [2]log.File
-	generation uint64 // of the newer copy; 0 if neither is valid
-	older      int    // index of the file that the next write replaces
-	invalid    string // path of a copy that could not be read, if any
-	hasEmpty   bool   // a file was empty or missing
-	unsynced   []byte // the newer copy as it was read, until this process has synced it
+	generation uint64  // of the newer copy; 0 if neither is valid
+	older      int     // index of the file that the next write replaces
+	invalid    string  // path of a copy that could not be read, if any
+	hasEmpty   bool    // a file was empty or missing
+	unreadable [2]bool // a read of the file has failed, and it has not been written since
+	unsynced   []byte  // the newer copy as it was read, until this process has synced it
 }
 
 // openStateFiles locks a directory, and returns the newer valid copy of its state, or the zero state.
@@ -80,6 +83,7 @@ func openStateFiles(fsys log.FS, dir string) (_ *stateFiles, newest state, err e
 		}
 		content, readErr := io.ReadAll(io.NewSectionReader(f.files[i], 0, maxStateSize))
 		f.hasEmpty = f.hasEmpty || (readErr == nil && len(content) == 0)
+		f.unreadable[i] = readErr != nil
 		s, generation, err := parseState(content)
 		if err != nil {
 			f.invalid = path
@@ -143,6 +147,11 @@ func (f *stateFiles) writeOlder(s state) error {
 	if err := f.syncNewer(); err != nil {
 		return err
 	}
+	// Before the kernel changes a part of a page, it reads that page. So an unreadable copy can be replaced only by whole pages.
+	if f.unreadable[f.older] {
+		content = append(content, make([]byte, -len(content)&(pageSize-1))...)
+		f.unreadable[f.older] = false
+	}
 	if err := writeAndSync(f.files[f.older], content); err != nil {
 		return err
 	}
@@ -156,6 +165,16 @@ func (f *stateFiles) writeBoth(s state) error {
 		return err
 	}
 	return f.writeOlder(s)
+}
+
+// keepInPlace makes sure that a write of a copy needs no free space; see [env.KeepInPlace].
+func (f *stateFiles) keepInPlace(fsys log.FS, dir string) (err error) {
+	for i, name := range stateNames {
+		if f.files[i], err = env.KeepInPlace(fsys, f.files[i], filepath.Join(dir, name), pageSize); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func writeAndSync(file log.File, content []byte) error {
