@@ -2,12 +2,15 @@ package log
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/log/internal/tailcopy"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Region is a range of a segment's file, as a read returns it. It keeps the file open until [Region.Release], so it stays
@@ -41,13 +44,33 @@ func (r *Region) File() *os.File {
 
 // ReadAt reads len(p) bytes from off bytes into the region, as io.ReaderAt does.
 func (r *Region) ReadAt(p []byte, off int64) (int, error) {
-	return r.file.readRange(p, r.pos, r.size, off)
+	n, err := r.file.readRange(p, r.pos, r.size, off)
+	return n, r.noteFailure(err)
 }
+
+// noteFailure takes the result of a read of the region. A region may have been trusted without a read (see trust.go). If the disk then cannot
+// deliver it, the reader gets an error that it retries, and the next read verifies these batches and notes their damage. Otherwise that read
+// would return the same region.
+func (r *Region) noteFailure(err error) error {
+	isShort := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errShortRegion)
+	if !isShort && !vfs.IsUnreadable(err) {
+		return err
+	}
+	r.file.distrustedEnd.Store(max(r.file.distrustedEnd.Load(), r.pos+r.size)) // if a concurrent call wins, this read fails once more
+	if isShort {
+		return err
+	}
+	return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
+}
+
+// mayBeTrusted reports whether the region lies behind all regions of its file that could not be read.
+func (r *Region) mayBeTrusted() bool { return r.pos >= r.file.distrustedEnd.Load() }
 
 // AppendStored appends the bytes of the region to dst as they are stored: for an encrypted topic they are ciphertext. A caller
 // that needs the records uses [Region.AppendOpened].
 func (r *Region) AppendStored(dst []byte) ([]byte, error) {
-	return r.file.appendRange(dst, r.pos, r.size)
+	dst, err := r.file.appendRange(dst, r.pos, r.size)
+	return dst, r.noteFailure(err)
 }
 
 // Limit shortens the region to at most size bytes.
@@ -67,6 +90,8 @@ type openFile struct {
 	f    File
 	refs atomic.Int32
 	tail tailcopy.Buffer
+
+	distrustedEnd atomic.Int64 // see Region.noteFailure
 }
 
 func newOpenFile(f File, tailCopies *atomic.Int32) *openFile {

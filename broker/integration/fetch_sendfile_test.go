@@ -3,6 +3,7 @@ package integration
 import (
 	"bytes"
 	"io/fs"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -35,6 +36,47 @@ func (f *countingFile) ReadAt(p []byte, at int64) (int, error) {
 	n, err := f.File.ReadAt(p, at)
 	f.fs.read.Add(int64(n))
 	return n, err
+}
+
+// noSendfileFS gives sendfile a descriptor that it rejects with EINVAL, as it does the files of some file systems.
+type noSendfileFS struct {
+	log.FS
+	dir *os.File
+}
+
+type noSendfileFile struct {
+	log.File
+	dir *os.File
+}
+
+func (n noSendfileFS) OpenFile(name string, flag int, perm fs.FileMode) (log.File, error) {
+	f, err := n.FS.OpenFile(name, flag, perm)
+	if err != nil || !strings.Contains(name, "big-0") {
+		return f, err
+	}
+	return noSendfileFile{f, n.dir}, nil
+}
+
+func (f noSendfileFile) OS() *os.File { return f.dir }
+
+func TestRecordsAreCopiedIfSendfileFails(t *testing.T) {
+	dir, err := os.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { dir.Close() })
+	b := fixture.StartOn(t, noSendfileFS{log.OS{}, dir})
+	w := fixture.DialAddress(t, b.Addresses()["PLAINTEXT"])
+	fixture.AutoCreateTopic(w, "big")
+	batch := fixture.RecordsOf(t, 20_000)
+	w.Call(fixture.ProduceOf("big", 1, batch))
+	records := w.Call(fixture.FetchOf("big", 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
+	if len(records) != len(batch) || !bytes.Equal(records[17:], batch[17:]) {
+		t.Errorf("%d of %d bytes came back, or other ones", len(records), len(batch))
+	}
+	if sent := b.Sockets.Metrics.SendfileBytes.Load(); sent > 0 {
+		t.Errorf("%d bytes went by sendfile", sent)
+	}
 }
 
 // On a plaintext listener, the kernel copies fetched records from the file to the socket. This process reads almost

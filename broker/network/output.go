@@ -237,11 +237,11 @@ func (s *writerState) trySendBytes(fd uintptr) bool {
 // bytes are not copied into this process. Otherwise it uses copyRegion.
 func (c *Conn) writeRegion(region *log.Region) error {
 	if c.raw == nil {
-		return c.copyRegion(region)
+		return c.copyRegion(region, 0)
 	}
 	file := region.File()
 	if file == nil {
-		return c.copyRegion(region)
+		return c.copyRegion(region, 0)
 	}
 	s := &c.send
 	s.src = int(file.Fd())
@@ -254,11 +254,14 @@ func (c *Conn) writeRegion(region *log.Region) error {
 		s.slice.Yield()
 		err = c.raw.Write(s.regionFn)
 	}
-	c.server.Metrics.SendfileBytes.Add(region.Size() - int64(s.left))
-	if err != nil {
+	sent := region.Size() - int64(s.left)
+	c.server.Metrics.SendfileBytes.Add(sent)
+	if err != nil || s.err == nil {
 		return err
 	}
-	return s.err
+	// Some file systems and sandboxes have no sendfile, so the rest is copied. That also tells the other causes apart: a broken socket fails
+	// again, and if the file cannot be read, the log learns of it.
+	return c.copyRegion(region, sent)
 }
 
 // trySendRegion is like trySendBytes, but sends up to sendfileSlice bytes of a region of a log file.
@@ -285,10 +288,11 @@ func (s *writerState) trySendRegion(fd uintptr) bool {
 	return true
 }
 
-// copyRegion sends a region without sendfile, for example over TLS. Unless the region is in memory already, it is read through a buffer.
-func (c *Conn) copyRegion(region *log.Region) error {
+// copyRegion sends a region from the position from on without sendfile, for example over TLS. Unless the region is in memory already, it is
+// read through a buffer.
+func (c *Conn) copyRegion(region *log.Region, from int64) error {
 	if stored, _ := region.InMemory(); stored != nil {
-		return c.write(stored, false)
+		return c.write(stored[from:], false)
 	}
 	var buf []byte
 	if buffer := c.server.buffers.get(c.shard()); buffer != nil {
@@ -297,8 +301,8 @@ func (c *Conn) copyRegion(region *log.Region) error {
 	} else {
 		buf = make([]byte, smallBufferSize)
 	}
-	for at := int64(0); at < region.Size(); {
-		if at > 0 {
+	for at := from; at < region.Size(); {
+		if at > from {
 			c.send.slice.Yield()
 		}
 		n, err := region.ReadAt(buf[:min(int64(len(buf)), region.Size()-at)], at)
