@@ -254,6 +254,9 @@ func (r *segmentRead) readAndVerify(period int64) error {
 		return err
 	}
 	first := v.header
+	if first.isEmpty() {
+		r.log.noteEmptyBatch(first.lastOffset)
+	}
 	counted := func(h *batchHeader) int64 {
 		if r.sizes == openedSizes {
 			return h.openedSize()
@@ -271,6 +274,9 @@ func (r *segmentRead) readAndVerify(period int64) error {
 		h, err := v.headerAt(v.pos)
 		if err != nil || counted(&h) > left || h.lastOffset >= r.limit || v.verify(h, false) != nil {
 			break
+		}
+		if h.isEmpty() {
+			r.log.noteEmptyBatch(h.lastOffset)
 		}
 		v.pass(h)
 		left -= counted(&h)

@@ -80,7 +80,7 @@ type fetchBuffers struct {
 type fetchPartition struct {
 	key                fetchKey
 	name               string // the topic's name; also set if the key identifies the topic by id
-	fetchOffset        int64  // where the read starts: the client's offset, unless fetch.readDownConverted has advanced it
+	fetchOffset        int64  // where the read starts: the client's offset, unless batches without records were passed
 	logStartOffset     int64
 	partitionMaxBytes  int32
 	currentLeaderEpoch int32
@@ -99,7 +99,8 @@ type fetchResult struct {
 	from     int                    // records that were copied or converted are at r.Scratch[from:to]
 	to       int
 
-	nextOffset int64 // the offset after the records that were read
+	nextOffset    int64 // the offset after the records that were read
+	hasEmptyBatch bool  // the read has found only a batch without records; see empty_batches.go
 
 	followerEpoch int64 // the broker epoch of the follower in the client's rack, if there is one
 	hasComeBack   bool  // the client was redirected for this partition before, and has returned to this broker

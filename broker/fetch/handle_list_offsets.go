@@ -88,7 +88,7 @@ func (h *Handlers) HandleListOffsets(r *network.Request) {
 	h.replyWhenConfirmed(r, resp, ends)
 }
 
-// pendingSearch is a search by time that waits for the object store.
+// pendingSearch is a search by time that waits for the object store or for a repair.
 type pendingSearch struct {
 	asked            kmsg.ListOffsetsRequestTopicPartition
 	topic, partition int // indexes in the response
@@ -96,19 +96,26 @@ type pendingSearch struct {
 }
 
 // setSearchError puts err, which may be nil, into a partition's response. It reports whether err means that the search is waiting for the
-// object store, and should be repeated.
+// object store or for a repair, and should be repeated.
 func setSearchError(out *kmsg.ListOffsetsResponseTopicPartition, err error) (isPending bool) {
 	out.ErrorCode = request.ErrorCode(err)
+	_, isDamaged := errors.AsType[*log.DamageError](err)
+	if isDamaged {
+		out.ErrorCode = request.ErrorCode(protocol.ErrNotLeaderOrFollower) // more clients retry this code than KAFKA_STORAGE_ERROR
+	}
 	if err != nil {
 		out.Offset, out.Timestamp, out.LeaderEpoch = -1, -1, -1
 		out.OldStyleOffsets = []int64{}
 	}
 	_, isPending = errors.AsType[*log.PendingError](err)
-	return isPending
+	return isPending || isDamaged
 }
 
-// finishSearches blocks until the downloads for the pending searches have ended, and repeats each search. A search that needs a further
-// download is queued again. If the request's timeout passes (KIP-1075), the remaining searches keep their errors.
+// finishSearches blocks until the downloads or repairs for the pending searches have ended, and repeats each search. A search that has
+// to wait further is queued again. If the request's timeout passes (KIP-1075), the remaining searches keep their errors.
+//
+// A search waits for a repair because librdkafka and kafka-go do not retry it. But a repair may never come, and the client must still get
+// the results for its other partitions before it gives up. So that wait ends after two thirds of the timeout.
 func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsRequest, ends *reportedEnds,
 	resp *kmsg.ListOffsetsResponse, pending []pendingSearch) {
 	timeout := h.Config().Broker().RemoteListOffsetsTimeout
@@ -116,8 +123,13 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 		timeout = min(timeout, time.Duration(req.TimeoutMillis)*time.Millisecond)
 	}
 	r.Wait(network.ForService, time.Now().Add(timeout), func(ctx context.Context) {
-		for ; len(pending) > 0 && log.AwaitPending(ctx, pending[0].err); pending = pending[1:] {
+		forRepairs, cancel := context.WithTimeout(ctx, timeout/3*2)
+		defer cancel()
+		for ; len(pending) > 0; pending = pending[1:] {
 			s := pending[0]
+			if !awaitRepair(forRepairs, s.err) && !log.AwaitPending(ctx, s.err) {
+				continue
+			}
 			topic := &resp.Topics[s.topic]
 			out := &topic.Partitions[s.partition]
 			if s.err = h.listOffset(r, topic.Topic, &s.asked, req, ends, false, out); setSearchError(out, s.err) {
@@ -125,6 +137,24 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 			}
 		}
 	})
+}
+
+// searchRetryInterval is how often a search is repeated while it waits for a repair. The leader may change in that time, and the client
+// should then ask the new one.
+const searchRetryInterval = time.Second
+
+// awaitRepair is like [log.AwaitPending], for a [log.DamageError].
+func awaitRepair(ctx context.Context, err error) bool {
+	damage, ok := errors.AsType[*log.DamageError](err)
+	if !ok {
+		return false
+	}
+	select {
+	case <-damage.Changed():
+	case <-time.After(searchRetryInterval):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
 // segmentLookBytes is the cost of examining one segment for ListOffsets v0. It is charged to the request's [network.ResponseBudget]
@@ -189,9 +219,6 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 		return err
 	}
 	found, err := l.OffsetForClient(asked.Timestamp, upTo, request.Codecs(r, l))
-	if errors.Is(err, log.ErrDamaged) {
-		return protocol.ErrNotLeaderOrFollower // every client retries this code, and the search succeeds after the repair
-	}
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,11 @@ func (f *fetch) readAllPartitions() bool {
 			found++
 		}
 		size := int64(max(0, res.out.RecordsSize))
+		// An empty batch must not count. A consumer may get it with each request, and would then never get a first batch that exceeds
+		// its limits from a later partition.
+		if res.hasEmptyBatch {
+			size = 0
+		}
 		got += size
 		isPending = isPending || res.pending != nil
 		// If the request's MaxBytes is negative, the first partition that is really read must see the negative value; see

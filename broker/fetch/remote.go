@@ -9,9 +9,16 @@ import (
 // readLog reads up to most bytes, starting at the fetch offset. A follower gets only the local part of a tiered partition. If a
 // consumer's records are still being downloaded from the object store, the result has no records, and res.pending is set.
 func (f *fetch) readLog(l *log.Log, p *fetchPartition, res *fetchResult, most int, minOneBatch bool) (log.FetchData, error) {
-	if f.replica {
+	switch {
+	case f.replica:
 		return l.ReadForFollower(p.fetchOffset, most, minOneBatch)
+	case f.passesEmptyBatches():
+		return f.readPastEmptyBatches(l, p, res, most, minOneBatch)
 	}
+	return f.readForConsumer(l, p, res, most, minOneBatch)
+}
+
+func (f *fetch) readForConsumer(l *log.Log, p *fetchPartition, res *fetchResult, most int, minOneBatch bool) (log.FetchData, error) {
 	data, err := l.ReadForClient(p.fetchOffset, most, f.upTo, minOneBatch, f.r.Session.Principal.Name)
 	res.isRemote = data.IsRemote
 	if pending, ok := errors.AsType[*log.PendingError](err); ok {

@@ -73,11 +73,11 @@ func (f *fetch) noteReading() {
 	for i := range f.results {
 		res, result := &f.results[i], reading.AtEnd
 		switch {
-		case res.out.RecordsSize > 0:
+		case res.out.RecordsSize > 0 && !res.hasEmptyBatch:
 			result = reading.Records
 		case res.out.PreferredReadReplica >= 0 && res.source != nil:
 			result = reading.Redirected
-		case !res.isAtEnd || !notesEnds:
+		case !notesEnds, !res.isAtEnd && !res.hasEmptyBatch:
 			continue
 		}
 		if p := &f.partitions[i]; p.member != nil {

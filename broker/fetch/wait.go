@@ -97,6 +97,8 @@ func (f *fetch) waitEnd() time.Time {
 		return f.holdUntil
 	case f.hasFollowerSession() && time.Now().UnixNano() < f.h.hurryUntil.Load():
 		return f.r.Received.Add(hurriedWait)
+	case len(f.results) == 1 && f.results[0].hasEmptyBatch:
+		return f.emptyBatchDeadline()
 	}
 	return f.deadline
 }
@@ -118,7 +120,11 @@ func (f *fetch) availableBytes() int64 {
 		// The read may have succeeded although the log is closed now. If the log was closed before the waiter was registered, nothing
 		// will wake the waiter. So in that case we report enough bytes, which makes the request read again.
 		if l, err := hosted.Log(); err == nil {
-			sum = request.AddReadableBytes(sum, l, p.fetchOffset, f.upTo, int64(p.partitionMaxBytes))
+			from := p.fetchOffset
+			if f.results[i].hasEmptyBatch {
+				from = f.results[i].nextOffset
+			}
+			sum = request.AddReadableBytes(sum, l, from, f.upTo, int64(p.partitionMaxBytes))
 		} else if f.results[i].out.ErrorCode == protocol.None {
 			return log.EnoughBytes
 		}
