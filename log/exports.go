@@ -51,6 +51,9 @@ const (
 // PartitionMetadataName is the file in a log's directory that holds its topic's id.
 const PartitionMetadataName = checkpoint.PartitionMetadataName
 
+// IsUnreadable reports whether a read has failed because the disk cannot deliver those bytes, as at a bad sector.
+func IsUnreadable(err error) bool { return vfs.IsUnreadable(err) }
+
 // ParseTxnIndex reads the contents of a .txnindex file. A partial entry at the end is left out.
 func ParseTxnIndex(b []byte) ([]AbortedTxn, error) { return index.ParseTxns(b) }
 

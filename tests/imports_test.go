@@ -61,7 +61,7 @@ var allowed = map[string]string{
 	"broker/usage":                     "acl auth metadata",
 	"broker/activity":                  "acl protocol",
 	"broker/admin":                     handler + "broker/audit broker/security",
-	"broker/audit":                     "auth metadata protocol",
+	"broker/audit":                     "auth log metadata protocol",
 	"broker/backlog":                   "acl log metadata protocol broker/interbroker/brokerclient broker/request",
 	"broker/coordinator":               "protocol",
 	"broker/coordinator/internaltopic": core + "broker/coordinator broker/request",

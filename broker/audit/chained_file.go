@@ -116,7 +116,7 @@ func (c *chainedFile) firstLink(path string) (link, bool) {
 		return link{}, false
 	}
 	defer f.Close() //nolint:errcheck // read only
-	for line, err := range linesOf(f) {
+	for line, err := range linesOf(f, 0) {
 		if err != nil {
 			break
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/log"
 )
 
 // An end mark says where a node's audit log has ended. If the log is replaced by an older copy while the node is stopped, the next run
@@ -33,6 +34,7 @@ const (
 	reasonUnaudited  = "the node had no audit log"
 	reasonUnfinished = "the node has stopped before it had written all entries"
 	reasonLostEnd    = "its log has lost its end, for example to an older copy or a power failure"
+	reasonLostMark   = "its note of where its log had ended is damaged"
 )
 
 // NoteUnauditedRun makes the next [Open] record that the node has run without an audit log. It is for dedicated controllers, which
@@ -71,13 +73,15 @@ func inspectEnd(path string, dirs []string) (end logEnd) {
 	if len(dirs) == 0 {
 		return end
 	}
-	text, _ := os.ReadFile(newestFile(dirs, endMarkName))
+	text, err := os.ReadFile(newestFile(dirs, endMarkName))
+	if err != nil && !log.IsUnreadable(err) {
+		return end // the node has written no mark yet
+	}
 	var mark adminapi.AuditCursor
 	var isFinished bool
 	if _, err := fmt.Sscan(string(text), &mark.FirstLine, &mark.Offset, &isFinished); err != nil {
-		return end // the node has written no mark yet, or a power failure has damaged it
-	}
-	if mark.FirstLine == unauditedDigest {
+		end.lossReason = reasonLostMark
+	} else if mark.FirstLine == unauditedDigest {
 		end.lossReason = reasonUnaudited
 	} else if at := findFile(files, &mark); at < 0 || files[at].info.Size() < mark.Offset {
 		end.lossReason = reasonLostEnd
@@ -149,7 +153,12 @@ func (m *markedFile) saveMark() {
 	defer active.Close() //nolint:errcheck // read only
 	if info, err := active.Stat(); err == nil && info.Size() > 0 {
 		if first := (logFile{active: active}).firstLine(); first != nil {
-			_, _ = m.mark.WriteAt(fmt.Appendf(nil, endMarkFormat, digestOf(first), info.Size(), isFinished), 0)
+			text := fmt.Appendf(nil, endMarkFormat, digestOf(first), info.Size(), isFinished)
+			// A write to a part of an unreadable page fails, also in later runs. So the old mark must go first then.
+			if _, err := m.mark.WriteAt(text, 0); err != nil && hasUnreadableEnd(m.mark.Name()) {
+				_ = m.mark.Truncate(0)
+				_, _ = m.mark.WriteAt(text, 0)
+			}
 		}
 	}
 }

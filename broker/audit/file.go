@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -34,8 +35,13 @@ type File struct {
 	synced Head // the last result of sync; only its caller uses it
 }
 
-// open opens or creates the file, readable for its owner alone.
+// open opens or creates the file, readable for its owner alone. A file that can take no more lines is kept as a rotated one.
 func (s *File) open() error {
+	if hasUnreadableEnd(s.path) {
+		if err := renameToRotated(s.path, cmp.Or(s.infix, plainInfix)); err != nil {
+			return err
+		}
+	}
 	f, err := os.OpenFile(s.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -51,18 +57,8 @@ func (s *File) open() error {
 
 // lacksFinalNewline reports whether the last line of a file has no line end. It reports false if the file cannot be read.
 func lacksFinalNewline(path string) bool {
-	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-		return false
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close() //nolint:errcheck // read only
-	var last [1]byte
-	_, err = f.ReadAt(last[:], info.Size()-1)
-	return err == nil && last[0] != '\n'
+	last, err := lastByte(path)
+	return err == nil && last != '\n'
 }
 
 // rotateCheck is how often File checks whether its file was moved away. Until the next check, lines still go to the moved
@@ -85,14 +81,22 @@ func (s *File) append(line []byte) error {
 		s.buf, head = s.keys.appendEntry(s.buf[:0], line, head)
 	}
 	s.buf = append(s.buf, '\n')
+	err := s.writeLineLocked()
+	if err != nil && s.f != nil && hasUnreadableEnd(s.path) {
+		_ = s.closeFileLocked() // the next open replaces the file
+		err = s.writeLineLocked()
+	}
+	if err == nil {
+		s.head = head
+	}
+	return err
+}
+
+func (s *File) writeLineLocked() error {
 	if err := s.prepareLocked(int64(len(s.buf))); err != nil {
 		return err
 	}
-	if err := s.writeLocked(s.buf); err != nil {
-		return err
-	}
-	s.head = head
-	return nil
+	return s.writeLocked(s.buf)
 }
 
 func (s *File) writeLocked(b []byte) error {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"math"
 	"os"
 )
 
@@ -23,10 +24,14 @@ type fileLine struct {
 // readMaxBytes is the length at which a reader cuts a line. No entry is so long.
 const readMaxBytes = 2 * entryMaxBytes
 
-// linesOf returns the lines of an open file. An error is the last element.
-func linesOf(f *os.File) iter.Seq2[fileLine, error] {
+// linesOf returns the lines of an open file from an offset on. An error is the last element.
+func linesOf(f *os.File, offset int64) iter.Seq2[fileLine, error] {
 	return func(yield func(fileLine, error) bool) {
-		r := bufio.NewReaderSize(f, 64<<10)
+		var content io.Reader = f // a pipe has no offsets
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			content = io.NewSectionReader(salvaged{f}, offset, math.MaxInt64-offset)
+		}
+		r := bufio.NewReaderSize(content, 64<<10)
 		l := fileLine{file: f.Name()}
 		for {
 			part, err := r.ReadSlice('\n')
@@ -52,7 +57,7 @@ func linesOf(f *os.File) iter.Seq2[fileLine, error] {
 
 // visitFile calls visit for each line of an open file, until it returns an error.
 func visitFile(ctx context.Context, f *os.File, visit func(fileLine) error) error {
-	for l, err := range linesOf(f) {
+	for l, err := range linesOf(f, 0) {
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return err
 		}

@@ -157,10 +157,7 @@ func (f logFile) visit(offset int64, more func(fileLine) bool) error {
 }
 
 func visitFrom(file *os.File, offset int64, more func(fileLine) bool) error {
-	if _, err := file.Seek(offset, io.SeekStart); err != nil {
-		return err
-	}
-	for line, err := range linesOf(file) {
+	for line, err := range linesOf(file, offset) {
 		if err != nil || !more(line) {
 			return err
 		}
@@ -216,7 +213,7 @@ func (f logFile) scan(ctx context.Context, offset int64, req *adminapi.AuditScan
 		var filter prefilter
 		buffer := make([]byte, blockBytes)
 		for !isAtEnd && len(page.Lines) < adminapi.PageBytes && page.ScannedBytes < pageScanBytes {
-			n, err := file.ReadAt(buffer, offset+page.ScannedBytes)
+			n, err := salvaged{file}.ReadAt(buffer, offset+page.ScannedBytes)
 			if err != nil && !errors.Is(err, io.EOF) {
 				return err
 			}
