@@ -112,7 +112,12 @@ func (d *dataDir) runProbe(ctx context.Context) {
 			file, _ = fsys.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
 		}
 		if file != nil {
-			_, _ = file.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(time.Now().UnixMilli())), 0)
+			_, err := file.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(time.Now().UnixMilli())), 0)
+			// A write to a part of a page reads the page first. If that page is unreadable, we drop it. Otherwise no later probe would
+			// reach the disk, and no trial write would end the rejections of a full disk.
+			if err != nil && !vfs.IsDiskFull(err) {
+				_ = file.Truncate(0)
+			}
 			_ = file.Sync()
 			d.probeSpace(file)
 		}

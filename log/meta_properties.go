@@ -44,16 +44,26 @@ const (
 // ErrMetaProperties says that meta.properties cannot be understood.
 var ErrMetaProperties = errors.New("meta.properties is invalid")
 
+// metaPropertiesRecovery is for a damaged file. Only an operator can know that the right disk is mounted.
+const metaPropertiesRecovery = "If you are sure that this directory belongs to this node, set node.id in its configuration, and remove that file; " +
+	"the partitions are kept"
+
 // ReadMetaProperties reads the file in dir. If there is none, the error is fs.ErrNotExist.
+//
+// An unreadable file is not [ErrMetaProperties], which stops a start. The whole disk may have failed, and a broker goes on with its other
+// directories then.
 func ReadMetaProperties(fsys FS, dir string) (MetaProperties, error) {
 	path := filepath.Join(dir, MetaPropertiesName)
 	b, err := vfs.ReadFile(fsys, path, metaPropertiesMaxSize)
+	if vfs.IsUnreadable(err) {
+		return MetaProperties{}, fmt.Errorf("%w. Check the disk. %s", err, metaPropertiesRecovery)
+	}
 	if err != nil {
 		return MetaProperties{}, fmt.Errorf("read meta.properties: %w", err)
 	}
 	p, err := ParseMetaProperties(b)
 	if err != nil {
-		return MetaProperties{}, fmt.Errorf("read %s: %w", path, err)
+		return MetaProperties{}, fmt.Errorf("read %s: %w. %s", path, err, metaPropertiesRecovery)
 	}
 	return p, nil
 }
@@ -112,8 +122,8 @@ type brokerIdentity struct {
 // checkDirOwnership returns an error if a directory belongs to another broker, or is a copy of a directory checked earlier.
 func (o *brokerIdentity) checkDirOwnership(dir string, p MetaProperties) error {
 	if p.ClusterID == "" && p.NodeID < 0 {
-		return fmt.Errorf("%s does not identify the owner of its directory: it has no cluster.id, broker.id or node.id",
-			filepath.Join(dir, MetaPropertiesName))
+		return fmt.Errorf("%s does not identify the owner of its directory: it has no cluster.id, broker.id or node.id. %s",
+			filepath.Join(dir, MetaPropertiesName), metaPropertiesRecovery)
 	}
 	if o.clusterID == "" {
 		o.clusterID = p.ClusterID

@@ -154,6 +154,10 @@ func TestContainerRestartsWithItsDormantRetention(t *testing.T) {
 	if _, err := files.load(environ...); err != nil {
 		t.Error(err)
 	}
+	emptied := mounted().stored(dir, 1).with(filepath.Join(dir, doubtsFile), "")
+	if c, err := emptied.load(environ...); err != nil || c.newDoubts != string(saved) {
+		t.Errorf("a start with an emptied file does not write it again: %v", err)
+	}
 	environ[2] = "KAFKA_ZOOKEEPER_CONNECT=zk"
 	if _, err := files.load(environ...); err == nil || !strings.Contains(err.Error(), "had no effect so far") {
 		t.Errorf("under the rules of another image: %v", err)

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/log"
 )
 
 // A setting of a container is dormant if it does not apply: the chosen image ignores its variable, or its file is not read. The
@@ -123,7 +125,10 @@ func (l *loader) checkRetention() {
 	dirs := l.c.Broker().LogDirs
 	isStored := slices.ContainsFunc(dirs, func(dir string) bool { return l.o.readDataDir(dir).isStored })
 	file := filepath.Join(dirs[0], doubtsFile)
-	content, _ := l.o.ReadFile(file) // without the file, each doubt is new
+	content, err := l.o.ReadFile(file) // without the file, each doubt is new
+	// A damaged file shows that the directory has had doubts, but not which. The present ones are most likely the same. If they are
+	// not, the node still holds the retention of its last run.
+	isDamaged := log.IsUnreadable(err) || (err == nil && len(content) == 0)
 	known := slices.Collect(strings.Lines(string(content)))
 	advice := "both with KAFKA_ and with KAFKA_CFG_"
 	if l.container.FileOnly {
@@ -134,6 +139,9 @@ func (l *loader) checkRetention() {
 		case !slices.Contains(retentionKeys, d.key):
 		case !isStored:
 			l.c.newDoubts += d.line()
+		case isDamaged:
+			l.c.newDoubts += d.line()
+			l.addNote(NoteOther, Setting{Name: d.name, File: "environment"}, "%s is damaged, so this setting counts as known. Check the retention", file)
 		case !slices.Contains(known, d.line()):
 			l.rejectVariable(d.name, d.reason+". It decides when the records in "+dirs[0]+" are deleted. "+
 				"Remove it, or set the key "+advice)

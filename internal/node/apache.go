@@ -197,11 +197,15 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 func (n *Node) openApacheStore(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
 	// The controller that has responded may be the last one of Apache Kafka, which will never be active again.
 	dir := filepath.Dir(embedded.Dir)
-	seen, _ := readFollowedPosition(n.opts.Env.FS, dir)
+	seen, _, damage := loadFollowedPosition(n.opts.Env.FS, dir)
 	seen.clusterID = n.logs.ClusterID()
 	opening, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
+		if damage != nil { // without the position, controllers that lack changes would pass the check
+			logger.Warn("the position in the metadata log is lost, so only Apache Kafka's controllers can start this broker", "err", damage)
+			return
+		}
 		if _, err := n.apache.awaitMove(opening, func() followedPosition { return seen }, logger); err == nil {
 			cancel(errMoved)
 		}

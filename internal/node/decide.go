@@ -55,9 +55,10 @@ type Decisions struct {
 	operatorKeys *keys.Source
 	declared     *declared // nil on a node that is only a controller
 
-	lastRun    *protectionFile        // nil if the data directories have none
-	jaas       config.JAASFile        // nil if there is none
-	reductions []protection.Reduction // those that the configuration allows
+	lastRun     *protectionFile        // nil if the data directories have none
+	lostLastRun error                  // why lastRun is nil, if its files are damaged
+	jaas        config.JAASFile        // nil if there is none
+	reductions  []protection.Reduction // those that the configuration allows
 }
 
 // Decide returns the decisions with which [Open] begins. It only reads, so it may be called while the node runs. Of opts it
@@ -97,6 +98,7 @@ func decideWithoutKeys(ctx context.Context, opts Options, mode ProbeMode, readsD
 	}
 	d.reject("storage", audit.CheckConfig(b.Audit))
 	d.reject("storage", log.CheckDirs(opts.Env.FS, b.LogDirs, d.NodeID))
+	d.reject("storage", checkIDIsKnown(opts.Env.FS, b))
 	d.reject("security", opts.Config.CheckSecrets())
 	d.reject("security", d.checkProtection(opts.Env.FS, opts.Config))
 	d.reject("acl", d.checkGroupMembers(opts.Config))
@@ -145,18 +147,20 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, mode ProbeMod
 	if d.reject("storage", checkMoveIsDecided(fsys, d.metadataDir)) {
 		return
 	}
-	if b.Metadata.NoController {
-		if _, _, err := loadFollowedPosition(fsys, d.metadataDir); d.reject("storage", err) {
-			return
-		}
-	}
 	moved := false // the controllers were replaced while this broker was down
 	if !hasStore(fsys, d.metadataDir) || awaitsControllerMigration(fsys, b, d.metadataDir) {
 		d.apache, moved, err = detectApacheControllers(ctx, opts, d.metadataDir, mode)
 	}
+	// Apache Kafka's controllers tell a broker its position again. Only a move to our controllers depends on the stored one.
+	var lostPosition error
+	if b.Metadata.NoController && d.apache == nil {
+		_, _, lostPosition = loadFollowedPosition(fsys, d.metadataDir)
+	}
 	switch {
 	case errors.Is(err, errNoControllerResponds):
-		d.Undecided = err
+		d.Undecided = errors.Join(err, lostPosition)
+	case lostPosition != nil:
+		d.reject("storage", lostPosition)
 	case err != nil:
 		d.reject("controllers", err)
 	case d.apache != nil:

@@ -109,12 +109,18 @@ func initialUsers(fsys env.FS, dir string) ([]metadata.Record, error) {
 	content, err := env.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	} else if err != nil {
+	} else if err != nil && !log.IsUnreadable(err) {
 		return nil, err
 	}
-	records, err := metadata.ParseRecords(content)
+	var records []metadata.Record
+	if err == nil {
+		records, err = metadata.ParseRecords(content)
+	}
+	if err == nil && len(records) == 0 { // the cluster would begin without the users that its operator has asked for
+		err = errors.New("it is empty")
+	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s is damaged: %w. The cluster has no data yet: empty the directory, and format it again", path, err)
 	}
 	return append(records, security.NoSeedUsedRecord()), nil
 }

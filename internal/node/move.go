@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata/kraftstore"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/metadata/switchstore"
@@ -38,8 +39,8 @@ type followedPosition struct {
 // serves anything from the embedded store.
 const followedName = "kraft-position"
 
-// readFollowedPosition reads the file in dir. The boolean is false if there is none. A file that cannot be read has stopped the
-// start before: see [Decisions.chooseStore].
+// readFollowedPosition reads the file in dir. The boolean is false if there is none. A damaged file stops each start that
+// depends on it: see [Decisions.chooseStore].
 func readFollowedPosition(fsys env.FS, dir string) (f followedPosition, ok bool) {
 	f, ok, _ = loadFollowedPosition(fsys, dir)
 	return f, ok
@@ -53,7 +54,7 @@ func loadFollowedPosition(fsys env.FS, dir string) (f followedPosition, ok bool,
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, false, nil
 	}
-	if err != nil {
+	if err != nil && !log.IsUnreadable(err) {
 		return f, false, err
 	}
 	_, err = fmt.Sscanf(string(content), "%q %d %d", &f.clusterID, &f.Epoch, &f.End)

@@ -3,7 +3,10 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -211,6 +214,27 @@ func knownNodeID(fsys env.FS, b *config.Broker) int32 {
 		}
 	}
 	return -1
+}
+
+// checkIDIsKnown returns an error if a node has lost its meta.properties, and would have to guess its id. With the default id, or a new
+// one from ZooKeeper, it would set its partitions aside, or serve them in the place of another broker. The protectionFile shows that the
+// directory has had the file, which old versions of Apache Kafka do not write.
+func checkIDIsKnown(fsys env.FS, b *config.Broker) error {
+	if knownNodeID(fsys, b) >= 0 {
+		return nil
+	}
+	for _, dir := range b.LogDirs {
+		path := filepath.Join(dir, log.MetaPropertiesName)
+		_, err := log.ReadMetaProperties(fsys, dir)
+		_, unused := fsys.Stat(filepath.Join(dir, protectionName))
+		switch {
+		case log.IsUnreadable(err):
+			return err
+		case errors.Is(err, fs.ErrNotExist) && unused == nil && hasPartitions(fsys, []string{dir}):
+			return fmt.Errorf("%s is missing, so the id of this node is unknown. Set node.id to the id that it had, by default %d", path, DefaultNodeID)
+		}
+	}
+	return nil
 }
 
 // Failed returns a channel that receives a fatal error: the metadata log cannot be written, or no

@@ -84,7 +84,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	if err != nil {
 		return nil, err
 	}
-	n.isNew = decided.lastRun == nil && n.logs.Count() == 0
+	n.isNew = decided.lastRun == nil && decided.lostLastRun == nil && n.logs.Count() == 0
 	n.openDefaultAudit(b)
 	if !writesAuditLog(b) {
 		n.earlyAudit = n.newEarlyAudit(b.Audit)

@@ -25,6 +25,10 @@ import (
 // protectionName is the file in each data directory that has a protectionFile.
 const protectionName = ".barnabas-protection"
 
+// protectionNames are the two copies in each directory. Most nodes have one directory, and the metadata knows only a part of the file: not
+// the held retention, for example, and nothing of a dedicated controller. Earlier versions read and write only the first copy.
+var protectionNames = []string{protectionName, protectionName + "-copy"}
+
 // protectionFile has the protection with which a node last served. It also has what that depended on in the metadata, so that a
 // start can be rejected before it opens the store.
 type protectionFile struct {
@@ -45,18 +49,20 @@ func readProtection(fsys env.FS, dirs []string) (newest *protectionFile, damage 
 		if err != nil && !hasLostID {
 			continue // the directory is new, or will be offline
 		}
-		var file protectionFile
-		path := filepath.Join(dir, protectionName)
-		content, err := env.ReadFile(fsys, path)
-		if err == nil {
-			err = json.Unmarshal(content, &file)
-		}
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-		case err != nil:
-			damage = fmt.Errorf("cannot read from %s how this node was protected: %w. Check the security settings, and delete the file", path, err)
-		case (hasLostID || file.Directory == owner.DirectoryID.String()) && (newest == nil || file.Generation > newest.Generation):
-			newest = &file
+		for _, name := range protectionNames {
+			var file protectionFile
+			path := filepath.Join(dir, name)
+			content, err := env.ReadFile(fsys, path)
+			if err == nil {
+				err = json.Unmarshal(content, &file)
+			}
+			switch {
+			case errors.Is(err, fs.ErrNotExist):
+			case err != nil:
+				damage = fmt.Errorf("cannot read from %s how this node was protected: %w", path, err)
+			case (hasLostID || file.Directory == owner.DirectoryID.String()) && (newest == nil || file.Generation > newest.Generation):
+				newest = &file
+			}
 		}
 	}
 	if newest != nil {
@@ -75,8 +81,12 @@ func (d *Decisions) checkProtection(fsys env.FS, c *config.Config) (err error) {
 	// The file is read once. If the running node read it again, an edit for the next start would become the state of this run.
 	var jaasErr error
 	d.jaas, jaasErr = c.JAASFile(auth.ReadFile)
-	if d.lastRun, err = readProtection(fsys, c.Broker().LogDirs); d.lastRun == nil {
-		return err
+	d.lastRun, d.lostLastRun = readProtection(fsys, c.Broker().LogDirs)
+	if errors.Is(d.lostLastRun, fs.ErrPermission) {
+		return d.lostLastRun // the file is not damaged, and counts again once its owner is right
+	}
+	if d.lastRun == nil {
+		return nil // checkProtectionInCluster compares with the metadata instead
 	}
 	err = d.compareWithLastRun(c, d.lastRun.Stored)
 	if err != nil && jaasErr != nil { // the error of the JAAS file itself may quote a secret
@@ -86,8 +96,12 @@ func (d *Decisions) checkProtection(fsys env.FS, c *config.Config) (err error) {
 }
 
 // checkGroupMembers rejects a file that adds a member to a group that can match no client. An earlier version has not noted the members
-// of its last run, so all of them count as being in force. Otherwise the node could not start after its upgrade.
+// of its last run, so all of them count as being in force. Otherwise the node could not start after its upgrade, or after the loss
+// of its notes.
 func (d *Decisions) checkGroupMembers(c *config.Config) error {
+	if d.lostLastRun != nil {
+		return nil
+	}
 	var inForce []acl.MistakenMember
 	if d.lastRun != nil {
 		inForce = d.lastRun.MistakenMembers
@@ -158,6 +172,11 @@ func (n *Node) keepProtection(d *Decisions) (stop func()) {
 	for _, r := range d.reductions {
 		n.logger.Warn("this node starts with less protection, which its settings allow once", "key", protection.Key, "reduction", r.Text)
 		n.noteStartChange("security.reduce", fmt.Sprintf("BROKER:%d", n.NodeID()), r.Text)
+	}
+	if d.lostLastRun != nil {
+		const effect = "the security and retention settings could not be compared with those of the last run"
+		n.logger.Error(effect+"; check them", "err", d.lostLastRun)
+		n.noteStartChange("security.reduce", fmt.Sprintf("BROKER:%d", n.NodeID()), effect)
 	}
 	var file protectionFile
 	if d.lastRun != nil {
@@ -233,9 +252,11 @@ func (n *Node) writeProtection(file *protectionFile, image *metadata.Image, jaas
 		}
 		file.Directory = dir.ID.String()
 		content, _ := json.Marshal(file)
-		path := filepath.Join(dir.Path, protectionName)
-		if old, _ := env.ReadFile(n.opts.Env.FS, path); !bytes.Equal(old, content) {
-			errs = append(errs, log.ReplaceFile(n.opts.Env.FS, path, content))
+		for _, name := range protectionNames {
+			path := filepath.Join(dir.Path, name)
+			if old, _ := env.ReadFile(n.opts.Env.FS, path); !bytes.Equal(old, content) {
+				errs = append(errs, log.ReplaceFile(n.opts.Env.FS, path, content))
+			}
 		}
 	}
 	return errors.Join(errs...)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -77,16 +78,17 @@ func ZooKeeperSnapshotPath(c *config.Config) string {
 func readZooKeeperSnapshot(fsys env.FS, dirs []string) (*ZooKeeperSnapshot, error) {
 	for i, dir := range dirs {
 		path := filepath.Join(dir, zooKeeperSnapshotName)
-		data, err := env.ReadFile(fsys, path)
-		if errors.Is(err, fs.ErrNotExist) || (err != nil && i > 0) {
+		data, readErr := env.ReadFile(fsys, path)
+		if errors.Is(readErr, fs.ErrNotExist) || (readErr != nil && i > 0) {
 			continue
 		}
-		if err != nil {
-			return nil, err
+		if readErr != nil && !log.IsUnreadable(readErr) {
+			return nil, readErr
 		}
 		out, err := parseZooKeeperSnapshot(data)
-		if err != nil {
-			return nil, fmt.Errorf("%s, the copy of the metadata in ZooKeeper, is damaged: %w", path, err)
+		if err := cmp.Or(readErr, err); err != nil {
+			return nil, fmt.Errorf("%s, the copy of the metadata in ZooKeeper, is damaged: %w. Remove the file, "+
+				"and run barnabas migrate copy again with the former configuration", path, err)
 		}
 		out.Path = path
 		return out, nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -62,10 +63,17 @@ func (n *Node) guardLostLogs(options *zkstore.Options, dirs []string) (giveUp fu
 	}
 }
 
-// storedDirCount returns how many data directories the broker had when it last used dir. A file that cannot be read counts as absent.
+// storedDirCount returns how many data directories the broker had when it last used dir. If the file is damaged, it may have had any
+// number. The result is then the highest, so that the broker looks for lost logs.
 func (n *Node) storedDirCount(dir string) int {
-	content, _ := env.ReadFile(n.opts.Env.FS, filepath.Join(dir, dirCountName))
-	count, _ := strconv.Atoi(strings.TrimSpace(string(content)))
+	content, err := env.ReadFile(n.opts.Env.FS, filepath.Join(dir, dirCountName))
+	if err != nil && !log.IsUnreadable(err) {
+		return 1
+	}
+	count, err := strconv.Atoi(strings.TrimSpace(string(content)))
+	if err != nil {
+		return math.MaxInt
+	}
 	return max(count, 1)
 }
 

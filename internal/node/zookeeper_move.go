@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/metadata/switchstore"
@@ -83,11 +85,11 @@ func writeCommittedMove(dir string, move *zkstore.Move) error {
 func readCommittedMove(dir string) (*zkstore.Move, error) {
 	path := filepath.Join(dir, committedMoveName)
 	data, err := os.ReadFile(path)
-	if err != nil {
+	if err != nil && !log.IsUnreadable(err) {
 		return nil, err
 	}
 	move := new(zkstore.Move)
-	if err := json.Unmarshal(data, move); err != nil {
+	if err := cmp.Or(err, json.Unmarshal(data, move)); err != nil {
 		return nil, fmt.Errorf("%s is damaged; copy it from another broker: %w", path, err)
 	}
 	return move, nil
@@ -114,16 +116,16 @@ func openRaftStore(ctx context.Context, options raftstore.Options) (*raftstore.S
 // addFounders returns fs.ErrNotExist unless both files of the move are in dir.
 func addFounders(options *raftstore.Options, dir string) error {
 	path := filepath.Join(dir, frozenCopyName)
-	data, err := env.ReadFile(options.FS, path)
-	if err != nil {
-		return err
+	data, readErr := env.ReadFile(options.FS, path)
+	if readErr != nil && !log.IsUnreadable(readErr) {
+		return readErr
 	}
 	move, err := readCommittedMove(dir)
 	if err != nil {
 		return err
 	}
 	copied, err := parseZooKeeperSnapshot(data)
-	if err != nil {
+	if err := cmp.Or(readErr, err); err != nil {
 		return fmt.Errorf("%s is damaged; remove it to get the metadata from the other controllers: %w", path, err)
 	}
 	own := move.VoteOf(options.NodeID)

@@ -211,7 +211,7 @@ func TestFirstStartJudgesTheLastRunByItsRecords(t *testing.T) {
 			n.command(0, "topic create ledger"+c.settings)
 			n.produceOld("ledger")
 			n.stop()
-			err := os.Remove(filepath.Join(dir, ".barnabas-protection"))
+			err := errors.Join(os.Remove(filepath.Join(dir, ".barnabas-protection")), os.Remove(filepath.Join(dir, ".barnabas-protection-copy")))
 			paths, _ := filepath.Glob(filepath.Join(dir, "*"))
 			for _, path := range paths {
 				err = errors.Join(err, os.Chtimes(path, time.Time{}, time.Now().Add(-c.stoppedFor)))

@@ -69,12 +69,15 @@ func TestStartWithLessProtectionStops(t *testing.T) {
 		t.Error("the rejected start has changed files")
 	}
 
-	// The other directory stands in for a damaged file, and the registration for missing ones.
+	// Any copy stands in for a damaged file, and the registration for all of them.
 	f.write("a/.barnabas-protection", "{")
-	n.expectRejection("at its last run", noAuthorizer)
+	f.write("a/.barnabas-protection-copy", "")
 	f.must(os.Remove(f.path("b/.barnabas-protection")))
-	n.expectRejection("delete the file")
+	n.expectRejection("at its last run", noAuthorizer)
+	f.must(os.Remove(f.path("b/.barnabas-protection-copy")))
+	n.expectRejection("at its last registration", noAuthorizer)
 	f.must(os.Remove(f.path("a/.barnabas-protection")))
+	f.must(os.Remove(f.path("a/.barnabas-protection-copy")))
 	n.expectRejection("at its last registration", noAuthorizer)
 
 	n.restart(noAuthorizer, "barnabas.security.reduction=authorizer")
@@ -87,6 +90,34 @@ func TestStartWithLessProtectionStops(t *testing.T) {
 	if count := strings.Count(f.read("audit"), "security.reduce"); count != 1 {
 		t.Errorf("the audit log has %d reductions", count)
 	}
+}
+
+func TestStartWithDamagedProtectionIsAudited(t *testing.T) {
+	t.Parallel()
+	f := files{t, t.TempDir()}
+	n := startWithOrders(t, 0, "log.dirs="+f.path("a"), "barnabas.audit.log.file="+f.path("audit"))
+	n.stop()
+	f.write("a/.barnabas-protection", "")
+	f.write("a/.barnabas-protection-copy", "")
+	n.restart()
+	n.restart()
+	n.stop()
+	if count := strings.Count(f.read("audit"), "could not be compared"); count != 1 {
+		t.Errorf("the audit log has %d entries for the damage", count)
+	}
+}
+
+func TestNodeDoesNotGuessItsID(t *testing.T) {
+	t.Parallel()
+	f := files{t, t.TempDir()}
+	n := startWithOrders(t, 1, "log.dirs="+f.path("a"))
+	n.stop()
+	f.write("a/meta.properties", "")
+	n.expectRejection("set node.id in its configuration, and remove that file")
+	f.must(os.Remove(f.path("a/meta.properties")))
+	n.expectRejection("Set node.id")
+	n.restart("node.id=1")
+	n.command(0, "produce orders one")
 }
 
 const (
