@@ -60,7 +60,8 @@ RACE_ENV := CGO_ENABLED=1 GOEXPERIMENT=nosizespecializedmalloc
 RACE     += '-exec=env -u GOEXPERIMENT'
 
 # The detector makes tests several times slower, so tier 2 has only these packages. The nightly workflow has all.
-RACE_FOLDERS  := auth broker/integration broker/network broker/roundtrips metadata/raftstore replication zkstore
+RACE_FOLDERS  := acl auth log protocol replication metadata/raftstore zkstore internal/node/mirror internal/node/tiering \
+	$(addprefix broker/,coordinator group share txn integration network roundtrips)
 RACE_PACKAGES := $(RACE_FOLDERS:%=./%/...)
 
 # With -short, the tests of random histories take smaller samples than in make test. With the tag invariants, no panic of a decoder is recovered.

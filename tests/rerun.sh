@@ -3,6 +3,7 @@
 # Many tests wait for real clusters, and a stall of the machine would otherwise fail a change that has nothing to do with it.
 #
 # A data race always fails. So does a test that has logged a seed: its second run would try another history, and hide the bug.
+# So does each test of the packages log and replication, where a failure that does not repeat can be a race that loses records.
 # Each package must begin with a dot.
 set -euo pipefail
 flags=() packages=()
@@ -17,8 +18,16 @@ trap 'rm -f "$events"' EXIT
 
 # Reads events of go test, and prints the package and the top-level test of each.
 tests() { sed -nE 's/.*"Package":"([^"]+)","Test":"([^"/]+).*/\1 \2/p' | sort -u; }
-random=$(comm -12 <(grep '"Action":"fail"' "$events" | tests) <(grep -E '_test\.go:[0-9]+: .*seed[ =:]+[0-9]' "$events" | tests))
+failed=$({ grep '"Action":"fail"' "$events" || true; } | tests)
+if grep -E '^[^ ]+/barnabas/(log|replication)[ /]' <<<"$failed" >&2; then
+	echo 'These tests of stored records have failed, and a second run does not count.' >&2
+	exit 1
+fi
+random=$(comm -12 <(echo "$failed") <(grep -E '_test\.go:[0-9]+: .*seed[ =:]+[0-9]' "$events" | tests))
 if [ -n "$random" ]; then
 	printf 'These random tests have failed; replay their seeds:\n%s\n' "$random" >&2
 	exit 1
+fi
+if [ -n "$failed" ]; then
+	printf 'These tests are flaky; they have passed only in their second run:\n%s\n' "$failed" >&2
 fi
