@@ -9,6 +9,10 @@ import (
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
 	r.takeJournal()
+	// The journal finds a log by its topic id. Without one, the log may lack acknowledged records that only the journal has.
+	if l.lostTopicID != nil && l.lostTopicID.IsZero() && r.keepsEnd && len(r.journal) > 0 {
+		r.journalEnd, l.wasShort = r.highWatermark, true
+	}
 	if err := r.replaceMissingFirstSegment(); err != nil {
 		return 0, err
 	}
