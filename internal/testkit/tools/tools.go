@@ -83,6 +83,7 @@ var onRequest = []tool{
 	{"qemu-aarch64", "qemu-user", nil}, // starts the programs for arm64 of a release
 
 	{"mkfs.xfs", "xfsprogs", nil},
+	{"mkfs.btrfs", "btrfs-progs", nil},
 
 	{"PostgreSQL", "postgresql", file(PostgreSQLPrograms + "/postgres")}, // Debezium reads it
 
