@@ -222,9 +222,10 @@ func (r *segmentRead) run() error {
 	if !r.trustsNothing {
 		// Old bytes can mislead the search for trusted ones, so it proves nothing by failing. The verifier decides then.
 		nextOffset := r.nextOffset
-		if r.readTrusted(period) {
+		if r.readTrusted(period) && r.region.mayBeTrusted() {
 			return nil
 		}
+		r.region.Release()
 		r.nextOffset, r.firstTooBig = nextOffset, false
 	}
 	return r.readAndVerify(period)
