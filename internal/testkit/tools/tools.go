@@ -84,6 +84,7 @@ var onRequest = []tool{
 
 	{"mkfs.xfs", "xfsprogs", nil},
 	{"mkfs.btrfs", "btrfs-progs", nil},
+	{"bindfs", "bindfs", nil},
 
 	{"PostgreSQL", "postgresql", file(PostgreSQLPrograms + "/postgres")}, // Debezium reads it
 

@@ -53,7 +53,7 @@ func startApplication(t *testing.T, c *cluster.Cluster) (a *application, stop fu
 	running.Go(func() {
 		for pace.Sleep(ctx, 50*time.Millisecond) == nil {
 			if err := a.pay(c.Context(), producer); err != nil {
-				c.Fail(fmt.Errorf("the producer: %w", err))
+				c.Fail(fmt.Errorf("the producer, at payment %d: %w", a.committed.Load(), err))
 				return
 			}
 		}
@@ -91,7 +91,7 @@ func (a *application) pay(ctx context.Context, producer *kgo.Client) error {
 			records = append(records, &kgo.Record{Topic: topic, Partition: partition, Value: value})
 		}
 		if err := producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
-			return err
+			return fmt.Errorf("produce: %w", err)
 		}
 		return producer.EndTransaction(ctx, end)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 // place is where in the files of a kind the bad range lies.
@@ -126,7 +127,7 @@ type trial struct {
 
 func spoilEachKind(t *testing.T, fileSystem string) {
 	must(t, netns.BringUpLoopback())
-	c := cluster.NewForTest(t, cluster.Options{Brokers: 3, Config: map[string]string{
+	c := cluster.NewForTest(t, cluster.Options{Dir: workdir.New(t), Brokers: 3, Config: map[string]string{
 		"default.replication.factor": "3", "min.insync.replicas": "2", "log.segment.bytes": "1048576",
 		"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "1",
 		"transaction.state.log.replication.factor": "3", "transaction.state.log.min.isr": "2", "transaction.state.log.num.partitions": "1",
