@@ -137,7 +137,7 @@ type BrokerHeartbeat struct {
 	AsksToStop bool
 	// Progress is nil if the broker does not observe it. Only the embedded store uses it.
 	Progress *Progress
-	// Logs are those of partitions without a leader, for which the broker is neither in sync nor among the [EligibleReplicas].
+	// Logs are those of partitions without a leader, for which the broker is neither in sync nor in [EligibleReplicas.Leaders].
 	Logs []ReplicaLog
 	// CanHandOver is true if the broker obeys [BrokerHeartbeatResult.HandOvers]. HandOvers are those that it has begun.
 	CanHandOver bool

@@ -21,6 +21,9 @@ A cluster on ZooKeeper gets more features when you
 [close it to Apache Kafka](../guides/zookeeper.md#close-the-cluster-to-apache-kafka). Rules for tenants also need
 protected znodes there. A cluster can also [leave ZooKeeper](../guides/zookeeper.md#leave-zookeeper) without a stop.
 
+Only the controllers of Barnabas let [a majority of the replicas](../guides/durability.md#after-a-crash-of-all-nodes)
+elect a leader after a crash of all nodes.
+
 | feature | Barnabas | ZooKeeper, closed | ZooKeeper | Apache Kafka's controllers |
 |---|---|---|---|---|
 `

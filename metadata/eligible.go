@@ -22,10 +22,27 @@ type EligibleReplicas struct {
 	// LastKnownEnds are where the logs of LastKnown ended after that stop, index by index, the furthest first. Apache Kafka's
 	// controllers do not know them.
 	LastKnownEnds []LogEnd
+	// Synced are the members of LastKnown that have all committed records unless their disks have lost some unnoticed. They had
+	// synced all that they acknowledged, and nothing has been committed since. A majority of the replicas can elect one.
+	Synced []int32
+	// Bypassed are replicas that may have committed records which a leader lacks, because a majority has elected it without them.
+	// They save whatever they truncate, until they are in sync again.
+	Bypassed []int32
 }
 
-// IsEmpty reports whether both lists are empty. The receiver may be nil.
-func (e *EligibleReplicas) IsEmpty() bool { return e == nil || len(e.Leaders)+len(e.LastKnown) == 0 }
+// IsEmpty reports whether all lists are empty. The receiver may be nil.
+func (e *EligibleReplicas) IsEmpty() bool {
+	return e == nil || len(e.Leaders)+len(e.LastKnown)+len(e.Bypassed) == 0
+}
+
+// HoldsCommits reports whether the controller relies on a replica outside the ISR to have all committed records. The leader must
+// then commit nothing; see [ReleasesListsRange]. The receiver may be nil.
+func (e *EligibleReplicas) HoldsCommits() bool { return e != nil && len(e.Leaders)+len(e.Synced) > 0 }
+
+// IsBypassed reports whether a broker is in Bypassed. The receiver may be nil.
+func (e *EligibleReplicas) IsBypassed(broker int32) bool {
+	return e != nil && containsID(e.Bypassed, broker)
+}
 
 // Equal reports whether both have the same lists. Either may be nil.
 func (e *EligibleReplicas) Equal(other *EligibleReplicas) bool {
@@ -33,22 +50,60 @@ func (e *EligibleReplicas) Equal(other *EligibleReplicas) bool {
 		return e.IsEmpty() == other.IsEmpty()
 	}
 	return equalIDs(e.Leaders, other.Leaders) && equalIDs(e.LastKnown, other.LastKnown) &&
-		slices.Equal(e.LastKnownEnds, other.LastKnownEnds)
+		slices.Equal(e.LastKnownEnds, other.LastKnownEnds) && equalIDs(e.Synced, other.Synced) && equalIDs(e.Bypassed, other.Bypassed)
 }
 
-// Contains reports whether a broker is in one of the lists. The receiver may be nil.
+// Contains reports whether a broker is in Leaders or LastKnown. The receiver may be nil.
 func (e *EligibleReplicas) Contains(broker int32) bool {
 	return e != nil && (containsID(e.Leaders, broker) || containsID(e.LastKnown, broker))
 }
+
+// In a record, each member of Synced and Bypassed is a further entry behind LastKnownEnds. Its leader epoch is one of these marks,
+// which no log has, and its offset is the broker's id. A program that does not know the marks can read the record. As the controller,
+// it drops them with its first change of the partition. That is needed, because it does not keep them true.
+const (
+	syncedMark   int32 = -2
+	bypassedMark int32 = -3
+)
 
 func (e *EligibleReplicas) codeFields(c *codec) {
 	id := func(id *int32) { codeInteger(c, id) }
 	codeList(c, &e.Leaders, 1, id)
 	codeList(c, &e.LastKnown, 1, id)
-	codeList(c, &e.LastKnownEnds, 2, func(end *LogEnd) {
+	ends := slices.Clip(e.LastKnownEnds)
+	for _, broker := range e.Synced {
+		ends = append(ends, LogEnd{LeaderEpoch: syncedMark, Offset: int64(broker)})
+	}
+	for _, broker := range e.Bypassed {
+		ends = append(ends, LogEnd{LeaderEpoch: bypassedMark, Offset: int64(broker)})
+	}
+	codeList(c, &ends, 2, func(end *LogEnd) {
 		codeInteger(c, &end.LeaderEpoch)
 		codeInteger(c, &end.Offset)
 	})
+	if c.reads {
+		e.setEnds(ends)
+	}
+}
+
+// setEnds takes the marks off the end of a decoded list.
+func (e *EligibleReplicas) setEnds(ends []LogEnd) {
+	cut := func(mark int32) (brokers []int32) {
+		for _, end := range slices.Backward(ends) {
+			if end.LeaderEpoch != mark || end.Offset != int64(int32(end.Offset)) {
+				break
+			}
+			brokers = append(brokers, int32(end.Offset))
+		}
+		ends = ends[:len(ends)-len(brokers)]
+		slices.Reverse(brokers)
+		return brokers
+	}
+	e.Bypassed = cut(bypassedMark)
+	e.Synced = cut(syncedMark)
+	if len(ends) > 0 {
+		e.LastKnownEnds = ends
+	}
 }
 
 // LogEnd says how far the log of a replica goes.
@@ -70,6 +125,9 @@ type ReplicaLog struct {
 	End       LogEnd
 	// IsShort says that the log is known to lack records that it had. It counts as crashed, even if its broker has stopped cleanly.
 	IsShort bool
+	// SyncedEpoch is the broker epoch of an earlier process in which the replica has acknowledged only records that it had synced, as
+	// barnabas.durable=on demands. It is 0 if none is known, and in a heartbeat.
+	SyncedEpoch int64
 }
 
 // RequiredInSync returns how many replicas of a partition must be in sync for a commit. That is minISR, the value of
@@ -100,6 +158,16 @@ const staticMinISRFeature = "barnabas.static.min.insync.replicas"
 func StaticMinISRRange(n int) FeatureRange {
 	return FeatureRange{Name: staticMinISRFeature, Max: int16(min(n, math.MaxInt16))}
 }
+
+// releasesListsFeature is never finalized; see staticMinISRFeature.
+const releasesListsFeature = "barnabas.releases.eligible.lists"
+
+// ReleasesListsRange returns the entry for the features of a registration by which a broker makes a promise. As a leader, it commits
+// nothing while [EligibleReplicas.HoldsCommits] is true. If its ISR has the minimum, it proposes that ISR, which empties the lists.
+func ReleasesListsRange() FeatureRange { return FeatureRange{Name: releasesListsFeature, Max: 1} }
+
+// ReleasesLists reports whether the broker has registered with [ReleasesListsRange].
+func (b *Broker) ReleasesLists() bool { return slices.Contains(b.Features, ReleasesListsRange()) }
 
 // StaticMinISR returns the value that the broker has registered with [StaticMinISRRange], and whether it has.
 func (b *Broker) StaticMinISR() (n int, ok bool) {

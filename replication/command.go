@@ -37,6 +37,7 @@ type Command struct {
 	Replicas        []int32
 	Adding          []int32 // the members of Replicas that a reassignment is adding
 	ISR             []int32
+	Eligible        *metadata.EligibleReplicas // may be nil
 	Mirror          metadata.ReplicaMirror
 	UndeletedEpoch  int32 // see [metadata.Topic]
 	DeletionMarkers []metadata.DeletionMarker
@@ -84,6 +85,7 @@ func CommandsFor(asked []metadata.ReplicaCommand, brokerID int32) []Command {
 		c.Replicas = p.Replicas
 		c.Adding = p.Adding
 		c.ISR = p.ISR
+		c.Eligible = p.Eligible
 		c.Mirror = a.Mirror
 		c.UndeletedEpoch, c.DeletionMarkers = a.UndeletedEpoch, a.DeletionMarkers
 	}

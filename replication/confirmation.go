@@ -83,13 +83,13 @@ type roundTrip struct {
 // witnesses returns the other replicas that the controller could choose in a clean election. These are the members of the ISR and
 // of the proposed ISR: only the leader adds replicas to the ISR, so it knows them all. If the ISR is below min.insync.replicas, a
 // replica that has left it may still be an eligible leader replica (KIP-966). The leader does not learn which replicas are
-// eligible, so all followers are witnesses then.
+// eligible, so all followers are witnesses then. The same holds while the controller's lists hold the commits.
 //
 // If the topic allows unclean elections, the controller can also choose a replica outside the ISR. Such replicas are still not
 // witnesses, because the operator has put availability first. If they were, the last in-sync replica could not serve clients while one
 // of them and the controller are both down.
 func (l *leader) witnesses(hasEligibleReplicas bool) (brokers []int32) {
-	mayAllBeEligible := hasEligibleReplicas && len(l.isr) < l.minInSync
+	mayAllBeEligible := hasEligibleReplicas && (len(l.isr) < l.minInSync || l.isHeld)
 	for i := range l.followers {
 		id := l.followers[i].broker
 		if mayAllBeEligible || slices.Contains(l.isr, id) || slices.Contains(l.proposed, id) {

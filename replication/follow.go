@@ -147,11 +147,17 @@ func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64)
 // Some of those records may be committed, or this broker may have acknowledged them when it was the leader. This log may then be their
 // last copy. So truncateFollowerLog first saves the records to a file, and removes nothing if that fails.
 //
+// After a crash, the stored high watermark is seconds old, so it does not show all committed records. That matters if a majority has
+// elected the leader without this replica, because the disks of that majority may have lost their last writes. Such a replica saves all
+// that it removes.
+//
 // The follower of a read-only mirror saves nothing. Its leader removes committed records only on an operator's command, and that
 // command saves them.
 func (p *Partition) truncateFollowerLog(l *log.Log, to int64, leaderEpoch int32) error {
 	highWatermark, acknowledgedEnd := l.HighWatermark(), p.acknowledgedEnd.Load()
-	if to < max(highWatermark, acknowledgedEnd) && !p.Role().Mirror.IsReadOnly() {
+	role := p.Role()
+	mayBeAcknowledged := to < max(highWatermark, acknowledgedEnd) || role.isBypassed
+	if mayBeAcknowledged && !role.Mirror.IsReadOnly() {
 		if l.LeaderEpoch() != leaderEpoch {
 			return log.ErrStaleLeaderEpoch
 		}
@@ -159,10 +165,15 @@ func (p *Partition) truncateFollowerLog(l *log.Log, to int64, leaderEpoch int32)
 		if err != nil {
 			return fmt.Errorf("the leader lacks acknowledged records, which are kept until they can be saved: %w", err)
 		}
-		if path != "" && to < highWatermark {
+		switch {
+		case path == "":
+		case to < highWatermark:
 			p.manager.opts.Logger.Error("truncating committed records that the leader does not have", "topic", p.Topic,
 				"partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "highWatermark", highWatermark, "savedTo", path)
-		} else if path != "" {
+		case to >= acknowledgedEnd:
+			p.manager.opts.Logger.Warn("truncating records that may have been committed; the leader was elected without this replica, and does not have them",
+				"topic", p.Topic, "partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "savedTo", path)
+		default:
 			p.manager.opts.Logger.Warn("truncating records that were acknowledged with acks=1, and that the leader does not have", "topic", p.Topic,
 				"partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "records", acknowledgedEnd-to, "savedTo", path)
 		}

@@ -175,7 +175,7 @@ func (r *ISRRequest) HandleResponse(results []metadata.AlterPartitionResult, err
 			done = false
 		}
 		switch {
-		case !update.isApplied(result):
+		case !update.isApplied(result), update.proposal.isRelease:
 		case update.proposal.isExpansion:
 			grown++
 		default:
@@ -225,7 +225,7 @@ func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResu
 		logger.Debug("in-sync replicas changed", "leaderEpoch", r.State.LeaderEpoch, "partitionEpoch", r.State.PartitionEpoch)
 		if u.proposal.isExpansion {
 			p.manager.isrs.expands.Add(1)
-		} else {
+		} else if !u.proposal.isRelease {
 			p.manager.isrs.shrinks.Add(1)
 		}
 		p.adoptISR(r.State)
@@ -262,6 +262,7 @@ func (p *Partition) adoptISR(state *metadata.Partition) {
 		return // a command has already delivered this state, or one with a new leader epoch is on its way
 	}
 	role.PartitionEpoch, role.ISR, role.Replicas = state.PartitionEpoch, state.ISR, state.Replicas
+	role.isHeld = state.Eligible.HoldsCommits() && !role.hasForeignEligible
 	// The response does not say whether a reassignment has ended, so Adding may be out of date. The minimum therefore falls only by a
 	// command. Otherwise the leader could commit with fewer replicas than the controller relies on.
 	role.MinISR = min(max(role.MinISR, role.requiredInSync()), len(role.Replicas))

@@ -48,6 +48,9 @@ type leader struct {
 	proposed       []int32 // the ISR proposed to the controller; nil if no proposal is pending
 	minInSync      int
 	proposeFrom    time.Time // after a rejection, no new proposal is made before this time
+	// isHeld is true while the controller relies on a replica outside the ISR to have all committed records. It does so when that
+	// replica has crashed, and it cannot tell whether this leader has crashed too. Nothing is committed then; see releaseLists.
+	isHeld bool
 
 	logEnd        int64
 	highWatermark int64
@@ -99,6 +102,7 @@ type event struct {
 	partitionEpoch int32   // controllerDecided, proposalRejected
 	isr, replicas  []int32 // controllerDecided
 	minInSync      int     // controllerDecided, minInSyncChanged
+	isHeld         bool    // controllerDecided
 }
 
 type eventKind uint8
@@ -122,6 +126,7 @@ type isrProposal struct {
 	isr             []int32
 	brokerEpochs    []int64 // broker epoch of each member of isr, -1 if unknown
 	isExpansion     bool
+	isRelease       bool // the ISR stays the same; see leader.releaseLists
 	isAfterDataLoss bool // the replica that leaves lacks committed records
 }
 
@@ -178,7 +183,9 @@ func (l *leader) step(e event) (highWatermark int64, isrChange *isrProposal) {
 			f.disconnectedAt = e.now
 		}
 	case ticked:
-		isrChange = l.shrinkISR(e.now)
+		if isrChange = l.shrinkISR(e.now); isrChange == nil {
+			isrChange = l.releaseLists(e.now)
+		}
 	case controllerDecided:
 		l.applyControllerState(&e)
 	case proposalRejected:
@@ -195,7 +202,7 @@ func (l *leader) step(e event) (highWatermark int64, isrChange *isrProposal) {
 // isSettled reports whether ticked events can be skipped, because no proposal is pending and all followers are in the ISR
 // and have the whole log.
 func (l *leader) isSettled() bool {
-	if l.proposed != nil || len(l.isr) != len(l.followers)+1 {
+	if l.proposed != nil || l.isHeld || len(l.isr) != len(l.followers)+1 {
 		return false
 	}
 	for i := range l.followers {
@@ -319,7 +326,7 @@ func (l *leader) holdsHighWatermark(f *follower, now time.Time) bool {
 // advanceHighWatermark raises the high watermark. It does not move while fewer replicas are in sync than min.insync.replicas, as in
 // Kafka: records on too few replicas are not committed. The controller relies on that for eligible leader replicas (KIP-966).
 func (l *leader) advanceHighWatermark(now time.Time) {
-	if len(l.isr) < l.minInSync {
+	if len(l.isr) < l.minInSync || l.isHeld {
 		return
 	}
 	to := l.logEnd
@@ -376,6 +383,17 @@ func (l *leader) shrinkISR(now time.Time) *isrProposal {
 	return l.propose(isr)
 }
 
+// releaseLists proposes the present ISR if only the controller's lists keep the leader from committing. The proposal shows the
+// controller that this leader runs, and it empties the lists.
+func (l *leader) releaseLists(now time.Time) *isrProposal {
+	if !l.isHeld || len(l.isr) < l.minInSync || l.proposed != nil || now.Before(l.proposeFrom) {
+		return nil
+	}
+	p := l.propose(l.isr)
+	p.isRelease = true
+	return p
+}
+
 func (l *leader) propose(isr []int32) *isrProposal {
 	l.proposed = isr
 	p := &isrProposal{partitionEpoch: l.partitionEpoch, isr: isr, brokerEpochs: make([]int64, len(isr)), isExpansion: len(isr) > len(l.isr)}
@@ -403,7 +421,7 @@ func (l *leader) applyControllerState(e *event) {
 			l.setSubscription(f, subscriptionID{})
 		}
 	}
-	l.partitionEpoch, l.isr, l.proposed = e.partitionEpoch, e.isr, nil
+	l.partitionEpoch, l.isr, l.proposed, l.isHeld = e.partitionEpoch, e.isr, nil, e.isHeld
 	defer l.setMinInSync(e.minInSync) // deferred, because it needs the new number of followers
 	followers := make([]follower, 0, len(e.replicas))
 	for _, broker := range e.replicas {

@@ -178,6 +178,7 @@ type Manager struct {
 
 	opts     Options
 	isrs     *isrUpdates
+	unsynced *unsyncedAcks
 	fetchers *fetcherSet
 	senders  streamSenders
 	pieces   compress.Pieces // the codec for stream data that is compressed without reference to earlier data; see stream_compressor.go
@@ -217,6 +218,7 @@ func NewManager(opts Options) *Manager {
 	opts.setDefaults()
 	m := &Manager{opts: opts, unready: map[*Partition]bool{}}
 	m.isrs = newISRUpdates(m)
+	m.unsynced = newUnsyncedAcks(m)
 	m.senders.open = map[*StreamSender]struct{}{}
 	opts.Logs.OnRetention(func(tp protocol.TopicPartition) {
 		if p := m.Get(tp.Topic, tp.Partition); p != nil {
@@ -234,6 +236,7 @@ func NewManager(opts Options) *Manager {
 		return m
 	}
 	m.wg.Go(func() { m.isrs.run(m.ctx) })
+	m.wg.Go(func() { m.unsynced.run(m.ctx) })
 	m.wg.Go(func() { m.tickLoop(m.ctx) })
 	m.startRepairs()
 	return m
@@ -257,6 +260,7 @@ func (m *Manager) tickLoop(ctx context.Context) {
 func (m *Manager) RunTick() {
 	m.retryUnreadyPartitions()
 	m.finishRecopies()
+	m.unsynced.tick()
 	now := m.opts.Now()
 	for p := range m.All() {
 		p.wakeStrandedConsumers()
@@ -373,11 +377,13 @@ func (m *Manager) configureLocked(names []string) {
 			if p == nil {
 				continue
 			}
+			m.unsynced.beforeConfig(p, settings.Log)
 			// Hold the gate, so that Partition.Replace does not run at the same time. Otherwise we could configure the old log, and the
 			// new log would keep the old settings and encryption keys.
 			p.gate.RLock()
 			if l, err := p.Log(); err == nil {
 				l.SetConfig(settings.Log)
+				m.unsynced.afterConfig(p, l)
 			}
 			p.gate.RUnlock()
 			if future := m.opts.Logs.Future(p.TopicPartition); future != nil {

@@ -114,6 +114,8 @@ type Role struct {
 
 	minInSyncReplicas  int // see TopicSettings
 	hasForeignEligible bool
+	isHeld             bool // see leader.isHeld
+	isBypassed         bool // see [metadata.EligibleReplicas.Bypassed]
 }
 
 // Assigned returns how many replicas the partition should have. It does not count those that a reassignment is adding.

@@ -18,11 +18,14 @@ func (p *Partition) applyRole(c *Command, settings *TopicSettings) error {
 		Leader: c.Leader, LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch, Mirror: c.Mirror, DeletionMarkers: c.DeletionMarkers,
 		Replicas: c.Replicas, Adding: c.Adding, ISR: c.ISR,
 		minInSyncReplicas: settings.MinInSyncReplicas, hasForeignEligible: settings.HasForeignEligible,
+		isHeld:     c.Eligible.HoldsCommits() && !settings.HasForeignEligible,
+		isBypassed: c.Eligible.IsBypassed(p.brokerID) && !slices.Contains(c.ISR, p.brokerID),
 	}
 	role.MinISR = role.requiredInSync()
 	if c.Action == BecomeLeader {
 		role.Leader = p.brokerID
 	}
+	p.manager.unsynced.beforeConfig(p, settings.Log)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now := p.role.Load(); now.LeaderEpoch == role.LeaderEpoch && now.PartitionEpoch > role.PartitionEpoch {
@@ -65,6 +68,9 @@ func (p *Partition) setRole(role *Role) error {
 	if role.MinISR != before.MinISR { // the leader ignores the event above if a response has already brought its partition epoch
 		p.stepLeader(role.LeaderEpoch, event{kind: minInSyncChanged, minInSync: role.MinISR}, 0)
 	}
+	if role.isHeld && p.Err() == nil { // writers must not wait for the next regular tick
+		p.stepLeader(role.LeaderEpoch, event{kind: ticked}, 0)
+	}
 	if !slices.Contains(role.ISR, p.brokerID) {
 		// Consumers that wait at a follower outside the ISR may have to return to the leader. The next tick would wake them too,
 		// but a broker that is shutting down may not reach that tick.
@@ -75,7 +81,7 @@ func (p *Partition) setRole(role *Role) error {
 
 // event converts the role into an event for the [leader] state machine.
 func (r *Role) event(now time.Time) event {
-	return event{kind: controllerDecided, partitionEpoch: r.PartitionEpoch, isr: r.ISR, replicas: r.Replicas, minInSync: r.MinISR, now: now}
+	return event{kind: controllerDecided, partitionEpoch: r.PartitionEpoch, isr: r.ISR, replicas: r.Replicas, minInSync: r.MinISR, isHeld: r.isHeld, now: now}
 }
 
 // continuesLeadershipLocked reports whether the next role continues this broker's leadership, so that waiting writers can keep waiting.
@@ -211,6 +217,7 @@ func (p *Partition) close(reason error) {
 	p.log.Store(nil)
 	waiting := p.waitingWriters.beginEpoch(-1)
 	p.leaderMu.Unlock()
+	p.manager.unsynced.remove(p)
 	for _, w := range waiting {
 		w.done(reason)
 	}

@@ -82,7 +82,7 @@ func (n *Node) registration() metadata.BrokerRegistration {
 		ID: n.NodeID, Incarnation: n.incarnation, Rack: n.Config().Broker().Rack,
 		PreviousEpoch: -1, Fenced: n.opts.Clustered && !n.IsDirected(), Logs: n.replicaLogs(),
 	}
-	r.Features = append(slices.Clone(n.opts.Features), metadata.StaticMinISRRange(n.Config().StaticMinInsyncReplicas()))
+	r.Features = append(slices.Clone(n.opts.Features), metadata.StaticMinISRRange(n.Config().StaticMinInsyncReplicas()), metadata.ReleasesListsRange())
 	r.Features = append(r.Features, n.Config().ReplicaDefaults().Ranges()...)
 	r.Features = append(r.Features, metadata.DirRanges(n.Config().Broker().LogDirs, n.Config().StaticCordonedDirs())...)
 	r.Features = append(r.Features, protection.Feature(n.Config()))
@@ -237,6 +237,7 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 // Unfence sends heartbeats until the controller unfences this broker. From then on the broker can lead partitions and be
 // in sync.
 func (n *Node) Unfence(ctx context.Context) error {
+	n.Replicas.KeepUnsyncedAcks()
 	attempt, cancel := context.WithTimeout(ctx, controllerRequestTimeout)
 	n.AssignDirs(attempt) // do this first, because the controller elects leaders when it unfences the broker
 	cancel()

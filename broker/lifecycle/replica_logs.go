@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"math"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -35,13 +36,13 @@ func (n *Node) replicaLogs() []metadata.ReplicaLog {
 	if !n.opts.Clustered || n.IsDirected() {
 		return nil
 	}
-	logs := []metadata.ReplicaLog{}
+	logs, syncedEpochs := []metadata.ReplicaLog{}, n.opts.Logs.SyncedEpochs()
 	for l := range n.opts.Logs.Logs() {
 		if l.Err() != nil {
 			continue
 		}
 		described := describeLog(l)
-		described.IsShort = l.IsShort()
+		described.SyncedEpoch = syncedEpochs[l]
 		logs = append(logs, described)
 	}
 	// A log that is left out counts as gone, and a shorter one could then lead. So these count as the longest until the next start.
@@ -61,8 +62,11 @@ func (n *Node) unlistedLogs() (logs []metadata.ReplicaLog) {
 	}
 	for topic := range image.Topics() {
 		for i, p := range topic.Partitions {
-			if p.Leader != metadata.NoLeader || !p.HasReplica(n.NodeID) || p.InISR(n.NodeID) || p.Eligible.Contains(n.NodeID) {
+			if p.Leader != metadata.NoLeader || !p.HasReplica(n.NodeID) || p.InISR(n.NodeID) {
 				continue
+			}
+			if p.Eligible != nil && slices.Contains(p.Eligible.Leaders, n.NodeID) {
+				continue // it is elected without a report
 			}
 			l := n.opts.Logs.Get(protocol.TopicPartition{Topic: topic.Name, Partition: int32(i)})
 			if l != nil && l.Err() == nil && l.TopicID() == topic.ID {
@@ -81,5 +85,5 @@ func describeLog(l *log.Log) metadata.ReplicaLog {
 	if end.Offset < l.LogEndOffset() {
 		end.LeaderEpoch = l.EpochForOffset(end.Offset - 1)
 	}
-	return metadata.ReplicaLog{TopicID: l.TopicID(), Partition: l.Partition().Partition, End: end}
+	return metadata.ReplicaLog{TopicID: l.TopicID(), Partition: l.Partition().Partition, End: end, IsShort: l.IsShort()}
 }

@@ -46,7 +46,7 @@ func (c *Controller) RegisterBroker(m *metadata.Image, r metadata.BrokerRegistra
 	}
 	clean := old != nil && r.PreviousEpoch == old.Epoch
 	c.sessions[r.ID] = &session{epoch: broker.Epoch, lastHeard: c.opts.Now(), imageVersion: -1, shutdownVersion: -1,
-		logEnds: leaderlessLogEnds(m, r.Logs)}
+		logs: leaderlessLogs(m, r.Logs)}
 	records = c.replaceIncarnation(m, &broker, newReturningLogs(&r, clean))
 	records = append(records, &metadata.BrokerRecord{Broker: broker})
 	if !broker.Fenced {
@@ -123,16 +123,15 @@ func (c *Controller) replaceIncarnation(m *metadata.Image, broker *metadata.Brok
 				}
 				continue
 			}
-			key := partitionKey{t.ID, int32(i)}
-			isIntact, end := logs.find(key)
+			isIntact, found := logs.find(partitionKey{t.ID, int32(i)})
 			// A crash may have cost nothing, but a short log has certainly lost records. So any other replica in sync is worth the wait.
-			mustYield := logs.short[key] && len(p.ISR) > 1
+			mustYield := found != nil && found.IsShort && len(p.ISR) > 1
 			if p.Leader == metadata.NoLeader && !mustYield && (isIntact || !c.hasBetterReplica(m, p, broker.ID)) {
 				continue // the partition has waited for this broker to come back
 			}
 			b := c.newDeparture(m, t, int32(i), broker.ID)
 			if !isIntact {
-				b.replaceLog(broker.ID, end)
+				b.replaceLog(broker.ID, found)
 			}
 			records = b.appendRecord(records)
 		}
@@ -244,7 +243,7 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	b := m.Broker(h.ID)
 	s := c.sessionOf(b)
 	s.lastHeard, s.imageVersion = c.opts.Now(), h.ImageVersion
-	s.logEnds = leaderlessLogEnds(m, h.Logs)
+	s.logs = leaderlessLogs(m, h.Logs)
 	s.noteHandOvers(m, &h)
 	verdict := c.judge(m, b, s, &h)
 	s.isFencedEarly = verdict.IsFenced
@@ -292,6 +291,9 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	}
 	if len(records) == 0 {
 		records = c.LeaveISRs(m, b.ID, h.FailedReplicas)
+	}
+	if len(records) == 0 {
+		records = c.electReported(m, s)
 	}
 	return records, result, nil
 }
@@ -432,6 +434,9 @@ func endDemotion(b *metadata.Broker) []metadata.Record {
 // fenceSilent fences a broker whose session has expired. Brokers that lose power together have sessions that expire one after the
 // other. If they left an ISR one by one, the first would leave one that still has the minimum, and would not be eligible, although
 // it may have the longest log. So where the members that still send heartbeats are too few, the silent ones leave at once.
+//
+// With a minimum of 1, the ISR never falls below it. Its members are then eligible only if all of them are silent, and if a majority
+// can do without one replica. With two replicas, a partition would otherwise have to wait for both.
 func (c *Controller) fenceSilent(m *metadata.Image, b *metadata.Broker) []metadata.Record {
 	var records []metadata.Record
 	keepsEligible := keepsEligibleReplicas(m)
@@ -442,10 +447,11 @@ func (c *Controller) fenceSilent(m *metadata.Image, b *metadata.Broker) []metada
 			}
 			change := c.newDeparture(m, t, int32(i), b.ID)
 			heard := slices.DeleteFunc(slices.Clone(change.isr), c.isSilent)
+			change.isAllSilent = len(heard) == 0 && len(p.Replicas) > 2
 			if len(heard) == 0 && len(change.isr) > 0 {
 				heard = []int32{change.isr[max(0, slices.Index(change.isr, p.Leader))]}
 			}
-			becomeEligible := keepsEligible && !t.IsMirror() && len(heard) < leaderMinISR(m, t.Name, p)
+			becomeEligible := keepsEligible && !t.IsMirror() && (change.isAllSilent || len(heard) < leaderMinISR(m, t.Name, p))
 			if becomeEligible && slices.ContainsFunc(heard, change.mayLead) {
 				change.isr = heard
 			}

@@ -84,8 +84,8 @@ type session struct {
 	// sets it for every broker that is fenced, because it does not know why. So does a verdict that fences a broker that runs.
 	isFencedEarly bool
 
-	// logEnds are from the registration or the last heartbeat; see partitionChange.furthestLog.
-	logEnds map[leaderlessEpoch]metadata.LogEnd
+	// logs are from the registration or the last heartbeat; see partitionChange.reportedLog.
+	logs map[leaderlessEpoch]metadata.ReplicaLog
 
 	// See demotion.go.
 	history        progress.History

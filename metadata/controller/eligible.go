@@ -16,6 +16,7 @@ import (
 //  1. In sync.
 //  2. Eligible: it has left an ISR that is below the minimum now. It is elected if no replica in sync can lead.
 //  3. Last known: it was in sync or eligible, and has returned from an unclean stop or with a short log. Its log end is noted.
+//     If it is also synced, a majority of the replicas can elect it; see majority.go.
 //  4. Behind. An eligible replica is, as soon as the ISR has the minimum again. A last known one is when the leader proposes
 //     such an ISR: until then, the other replicas in sync may have stopped at the same moment, and may return with less.
 //
@@ -26,8 +27,9 @@ import (
 // from an unclean stop, an eligible replica takes its place, also one that is down, and the partition waits for it. And if there
 // is no eligible replica, the place goes to the log that goes furthest, where Apache Kafka takes the last leader.
 //
-// Invariant: while a partition has eligible replicas, its ISR is smaller than the minimum that its leader uses. The entry that lowers
-// the minimum also empties the lists, and a leader never sees a partition state that is newer than its settings.
+// Invariant: while a partition has eligible replicas, its leader commits nothing. Either the ISR is smaller than the minimum that the
+// leader uses, or the leader waits for the lists to be emptied (see majority.go). The entry that lowers the minimum also empties the
+// lists, and a leader never sees a partition state that is newer than its settings.
 
 const minISRKey = "min.insync.replicas"
 
@@ -69,11 +71,15 @@ func leaderMinISR(m *metadata.Image, topic string, p *metadata.Partition) int {
 	if len(p.ISR) == 0 {
 		return 0
 	}
-	leader := p.Leader
-	if leader == metadata.NoLeader {
-		leader = p.ISR[0]
+	return metadata.RequiredInSync(minISROf(m, topic, m.Broker(leaderOrAwaited(p))), p.Replicas, p.Adding, p.ISR)
+}
+
+// leaderOrAwaited returns the leader of a partition, or else the replica that it waits for.
+func leaderOrAwaited(p *metadata.Partition) int32 {
+	if p.Leader == metadata.NoLeader && len(p.ISR) > 0 {
+		return p.ISR[0]
 	}
-	return metadata.RequiredInSync(minISROf(m, topic, m.Broker(leader)), p.Replicas, p.Adding, p.ISR)
+	return p.Leader
 }
 
 // isBelowMinISR reports whether a partition commits no records.
@@ -90,7 +96,7 @@ func mayBeElected(p *metadata.Partition, broker int32) bool {
 // that may have lost records. Several replicas stay in sync if the whole cluster stops: the others will be back, or have registered
 // again. They also do after the quorum was recovered from one node, and the others may then be lost for good.
 func (c *Controller) hasBetterReplica(m *metadata.Image, p *metadata.Partition, broker int32) bool {
-	if p.Eligible != nil {
+	if e := p.Eligible; e != nil && len(e.Leaders)+len(e.LastKnown) > 0 {
 		return true
 	}
 	return slices.ContainsFunc(p.ISR, func(id int32) bool {
@@ -113,35 +119,44 @@ func (b *partitionChange) loadEligible() {
 	if e == nil {
 		return
 	}
-	b.eligible = e.Leaders
+	b.eligible, b.synced, b.bypassed = e.Leaders, e.Synced, e.Bypassed
 	for i := range min(len(e.LastKnown), len(e.LastKnownEnds)) {
 		b.lastKnown = append(b.lastKnown, lastKnownReplica{e.LastKnown[i], e.LastKnownEnds[i]})
 	}
 }
 
-// markIneligible notes that a replica may lack committed records. It does not become or stay eligible.
+// markIneligible notes that a replica may lack committed records. It does not become or stay eligible, or synced.
 func (b *partitionChange) markIneligible(broker int32) {
 	b.ineligible = append(b.ineligible, broker)
 	b.eligible = without(b.eligible, []int32{broker})
+	b.synced = without(b.synced, []int32{broker})
 }
 
-// replaceLog notes that a replica may have lost records, and how far its log goes now. The argument end is nil if the log is
+// replaceLog notes that a replica may have lost records, and how far its log goes now. The argument l is nil if the log is
 // gone. If the replica is the last one in sync, a better one takes its place.
-func (b *partitionChange) replaceLog(broker int32, end *metadata.LogEnd) {
+func (b *partitionChange) replaceLog(broker int32, l *metadata.ReplicaLog) {
+	previous := b.image.Broker(broker)
+	isSynced := l != nil && previous != nil && b.staysSynced(broker, *l, previous.Epoch)
 	b.markIneligible(broker)
 	b.forgetLastKnown(broker)
-	if end != nil {
+	if isSynced {
+		b.synced = append(b.synced, broker)
+	}
+	if l != nil {
 		// Among equal logs the replica that was heard of last comes first: it is the most likely to run.
-		b.lastKnown = slices.Insert(b.lastKnown, 0, lastKnownReplica{broker, *end})
+		b.lastKnown = slices.Insert(b.lastKnown, 0, lastKnownReplica{broker, l.End})
 		slices.SortStableFunc(b.lastKnown, func(x, y lastKnownReplica) int { return y.end.Compare(x.end) })
 	}
 	if !slices.Equal(b.partition.ISR, []int32{broker}) {
 		return
 	}
+	// With a minimum of 1, a replica that has not synced its records does not wait for an eligible one that is down. No majority could
+	// end that wait, and such a topic has chosen availability.
+	mayWait := isSynced || l == nil || l.IsShort || isBelowMinISR(b.image, b.topic, b.partition)
 	switch {
 	case slices.ContainsFunc(b.eligible, b.mayLead):
 		// The election takes it.
-	case len(b.eligible) > 0:
+	case len(b.eligible) > 0 && mayWait:
 		b.isr = []int32{b.eligible[0]}
 	case len(b.lastKnown) > 0:
 		b.isr = []int32{b.furthestLog()}
@@ -154,16 +169,22 @@ func (b *partitionChange) replaceLog(broker int32, end *metadata.LogEnd) {
 func (b *partitionChange) furthestLog() int32 {
 	best := b.lastKnown[0]
 	for _, id := range b.replicas {
-		s := b.controller.sessions[id]
-		if s == nil || b.controller.isSilent(id) || mayBeElected(b.partition, id) {
-			continue
-		}
-		end, ok := s.logEnds[leaderlessEpoch{partition: partitionKey{b.topicID, b.number}, leaderEpoch: b.partition.LeaderEpoch}]
-		if ok && end.LeaderEpoch == best.end.LeaderEpoch && end.Offset > best.end.Offset {
-			best = lastKnownReplica{broker: id, end: end}
+		l, ok := b.reportedLog(id)
+		if ok && !mayBeElected(b.partition, id) && l.End.LeaderEpoch == best.end.LeaderEpoch && l.End.Offset > best.end.Offset {
+			best = lastKnownReplica{broker: id, end: l.End}
 		}
 	}
 	return best.broker
+}
+
+// reportedLog returns what a broker that still sends heartbeats has said about its log, since the partition has been without a leader.
+func (b *partitionChange) reportedLog(broker int32) (l metadata.ReplicaLog, ok bool) {
+	s := b.controller.sessions[broker]
+	if s == nil || b.controller.isSilent(broker) {
+		return l, false
+	}
+	l, ok = s.logs[leaderlessEpoch{partition: partitionKey{b.topicID, b.number}, leaderEpoch: b.partition.LeaderEpoch}]
+	return l, ok
 }
 
 // leaderlessEpoch is a time in which a partition has no leader. The next leader can make a replica truncate its log.
@@ -172,19 +193,19 @@ type leaderlessEpoch struct {
 	leaderEpoch int32
 }
 
-// leaderlessLogEnds returns the ends of those logs whose partitions have no leader, so that the logs do not change.
-func leaderlessLogEnds(m *metadata.Image, logs []metadata.ReplicaLog) (ends map[leaderlessEpoch]metadata.LogEnd) {
+// leaderlessLogs returns those logs whose partitions have no leader, so that the logs do not change.
+func leaderlessLogs(m *metadata.Image, logs []metadata.ReplicaLog) (found map[leaderlessEpoch]metadata.ReplicaLog) {
 	for _, l := range logs {
 		p := m.TopicByID(l.TopicID).Partition(l.Partition)
 		if p == nil || p.Leader != metadata.NoLeader {
 			continue
 		}
-		if ends == nil {
-			ends = map[leaderlessEpoch]metadata.LogEnd{}
+		if found == nil {
+			found = map[leaderlessEpoch]metadata.ReplicaLog{}
 		}
-		ends[leaderlessEpoch{partition: partitionKey{l.TopicID, l.Partition}, leaderEpoch: p.LeaderEpoch}] = l.End
+		found[leaderlessEpoch{partition: partitionKey{l.TopicID, l.Partition}, leaderEpoch: p.LeaderEpoch}] = l
 	}
-	return ends
+	return found
 }
 
 func (b *partitionChange) forgetLastKnown(broker int32) {
@@ -228,25 +249,39 @@ func (b *partitionChange) setEligible(r *metadata.PartitionChangeRecord) {
 //
 // A mirror has none; see mayLoseCommitted.
 func (b *partitionChange) eligibleAfter(next *metadata.Partition) (lists metadata.EligibleReplicas) {
-	if b.isUnclean || !keepsEligibleReplicas(b.image) {
-		return lists
-	}
-	minimum := leaderMinISR(b.image, b.topic, next)
-	if mayLoseCommitted(b.image.Topic(b.topic).Mirror) || minimum < 2 {
-		return lists
-	}
-	isBelow := len(next.ISR) < minimum
-	if !isBelow && b.isFromLeader {
+	if !keepsEligibleReplicas(b.image) || mayLoseCommitted(b.image.Topic(b.topic).Mirror) {
 		return lists
 	}
 	isOutside := func(id int32) bool { return next.HasReplica(id) && !next.InISR(id) }
-	for _, id := range slices.Concat(without(b.partition.ISR, b.ineligible), b.eligible) {
-		if isBelow && isOutside(id) && b.hasWorkingLog(id) {
+	for _, id := range b.bypassed {
+		if isOutside(id) {
+			lists.Bypassed = append(lists.Bypassed, id)
+		}
+	}
+	minimum := leaderMinISR(b.image, b.topic, next)
+	isBelow := len(next.ISR) < minimum
+	if b.isUnclean || (!isBelow && b.isFromLeader) {
+		return lists
+	}
+	commitsNothing := isBelow || leaderReleasesLists(b.image, next)
+	staysComplete := func(id int32) bool { return commitsNothing && isOutside(id) && b.hasWorkingLog(id) }
+	// A replica that leaves a sufficient ISR does not become eligible. The leader would have to ask before it commits again, and that
+	// would slow down each failover.
+	var leaving []int32
+	if isBelow || b.isAllSilent {
+		leaving = without(b.partition.ISR, b.ineligible)
+	}
+	for _, id := range slices.Concat(leaving, b.eligible) {
+		if staysComplete(id) {
 			lists.Leaders = append(lists.Leaders, id)
 		}
 	}
 	for _, r := range b.lastKnown {
-		if isOutside(r.broker) {
+		isSynced := slices.Contains(b.synced, r.broker) && staysComplete(r.broker)
+		if isSynced {
+			lists.Synced = append(lists.Synced, r.broker)
+		}
+		if isSynced || (minimum >= 2 && isOutside(r.broker)) {
 			lists.LastKnown = append(lists.LastKnown, r.broker)
 			lists.LastKnownEnds = append(lists.LastKnownEnds, r.end)
 		}
@@ -270,38 +305,31 @@ func (b *partitionChange) hasWorkingLog(id int32) bool {
 // returningLogs is what a registration says about the logs of a broker.
 type returningLogs struct {
 	isClean bool
-	ends    map[partitionKey]metadata.LogEnd // nil if the broker has not listed its logs
-	short   map[partitionKey]bool
+	listed  map[partitionKey]*metadata.ReplicaLog // nil if the broker has not listed its logs
 }
 
 func newReturningLogs(r *metadata.BrokerRegistration, isClean bool) returningLogs {
-	logs := returningLogs{isClean: isClean, short: map[partitionKey]bool{}}
+	logs := returningLogs{isClean: isClean}
 	if r.Logs != nil {
-		logs.ends = make(map[partitionKey]metadata.LogEnd, len(r.Logs))
+		logs.listed = make(map[partitionKey]*metadata.ReplicaLog, len(r.Logs))
 	}
-	for _, l := range r.Logs {
-		logs.ends[partitionKey{l.TopicID, l.Partition}] = l.End
-		if l.IsShort {
-			logs.short[partitionKey{l.TopicID, l.Partition}] = true
-		}
+	for i, l := range r.Logs {
+		logs.listed[partitionKey{l.TopicID, l.Partition}] = &r.Logs[i]
 	}
 	return logs
 }
 
-// find reports whether a log is as the broker's previous process has left it. If not, end is nil unless its end is known.
-func (l returningLogs) find(key partitionKey) (isIntact bool, end *metadata.LogEnd) {
-	found, isListed := l.ends[key]
-	switch {
-	case l.isClean && !l.short[key] && (isListed || l.ends == nil):
-		return true, nil
-	case isListed:
-		return false, &found
+// find reports whether a log is as the broker's previous process has left it. found is nil if the log is not listed.
+func (l returningLogs) find(key partitionKey) (isIntact bool, found *metadata.ReplicaLog) {
+	found = l.listed[key]
+	if found == nil {
+		return l.isClean && l.listed == nil, nil
 	}
-	return false, nil
+	return l.isClean && !found.IsShort, found
 }
 
 // withoutStaleEligible appends to records what empties the lists that the records make invalid: those of partitions whose ISR
-// has the new minimum, or all lists if the feature is switched off. A higher minimum leaves the lists valid.
+// has only the new minimum, or all lists if the feature is switched off. A higher minimum leaves the lists valid.
 func withoutStaleEligible(m *metadata.Image, records []metadata.Record) []metadata.Record {
 	changes := slices.DeleteFunc(slices.Clone(records), func(r metadata.Record) bool {
 		switch r := r.(type) {
@@ -322,8 +350,12 @@ func withoutStaleEligible(m *metadata.Image, records []metadata.Record) []metada
 			if p.Eligible == nil {
 				continue
 			}
-			if !isOn || !isBelowMinISR(next, t.Name, p) {
+			switch {
+			case !isOn:
 				records = append(records, clearEligibleRecord(t, i))
+			case isBelowMinISR(m, t.Name, p) && !isBelowMinISR(next, t.Name, p):
+				lists := &metadata.EligibleReplicas{Bypassed: p.Eligible.Bypassed}
+				records = append(records, &metadata.PartitionChangeRecord{TopicID: t.ID, Partition: int32(i), Eligible: lists})
 			}
 		}
 	}

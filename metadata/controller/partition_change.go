@@ -51,6 +51,10 @@ type partitionChange struct {
 	ineligible   []int32            // replicas that do not become eligible when they leave the ISR
 	isUnclean    bool               // the new ISR may lack committed records, so that no other replica is eligible any more
 	isFromLeader bool               // the leader proposes the change, so it runs
+	isAllSilent  bool               // no member of the ISR sends heartbeats, so those that leave it are eligible whatever the minimum is
+
+	// See majority.go.
+	synced, bypassed []int32
 }
 
 func (c *Controller) newPartitionChange(m *metadata.Image, t *metadata.Topic, number int32) *partitionChange {
@@ -176,6 +180,9 @@ func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 		return id, false
 	}
 	if id := b.electEligible(); id != metadata.NoLeader {
+		return id, false
+	}
+	if id := b.electByMajority(); id != metadata.NoLeader {
 		return id, false
 	}
 	if b.rule == electUnclean {

@@ -116,10 +116,10 @@ func (w *world) checkPartition(name protocol.TopicPartition, p *metadata.Partiti
 	mayLead := p.ISR
 	if e := p.Eligible; e != nil {
 		listed := slices.Concat(p.ISR, e.Leaders, e.LastKnown)
-		if !isValidISR(listed, p.Replicas) || len(e.LastKnown) != len(e.LastKnownEnds) {
+		if !isValidISR(listed, p.Replicas) || len(e.LastKnown) != len(e.LastKnownEnds) || !containsAll(e.LastKnown, e.Synced) {
 			w.t.Fatalf("%s: the lists overlap, or are not of the replicas: %+v, %+v", name, p, e)
 		}
-		if p.Leader != metadata.NoLeader && len(e.Leaders) > 0 && !isBelowMinISR(w.image, name.Topic, p) {
+		if p.Leader != metadata.NoLeader && e.HoldsCommits() && !isBelowMinISR(w.image, name.Topic, p) && !w.image.Broker(p.Leader).ReleasesLists() {
 			w.t.Fatalf("%s commits records while replicas are eligible: %+v, %+v", name, p, e)
 		}
 		mayLead = slices.Concat(p.ISR, e.Leaders)
@@ -158,10 +158,13 @@ func (w *world) step() {
 		if b := w.image.Broker(id); b != nil && w.rng.IntN(2) == 0 {
 			previous = b.Epoch
 		}
+		features := []metadata.FeatureRange{{Name: metadata.EligibleReplicasFeature, Max: 1}, metadata.StaticMinISRRange(1 + w.rng.IntN(3))}
+		if w.rng.IntN(4) > 0 {
+			features = append(features, metadata.ReleasesListsRange())
+		}
 		records, _, err := w.c.RegisterBroker(w.image, metadata.BrokerRegistration{ID: id, Incarnation: w.newID(), PreviousEpoch: previous,
 			Rack: string(rune('a' + id%3)), LogDirs: []protocol.UUID{{1, 15: byte(id)}}, Fenced: w.rng.IntN(2) == 0,
-			Features: []metadata.FeatureRange{{Name: metadata.EligibleReplicasFeature, Max: 1}, metadata.StaticMinISRRange(1 + w.rng.IntN(3))},
-			Logs:     w.randomLogs()}, w.image.Version()+1)
+			Features: features, Logs: w.randomLogs(id)}, w.image.Version()+1)
 		if err == nil {
 			w.apply(records)
 		}
@@ -172,7 +175,7 @@ func (w *world) step() {
 				failed = append(failed, protocol.TopicPartition{Topic: topic.Name, Partition: n})
 			}
 			records, _, err := w.c.Heartbeat(w.image, metadata.BrokerHeartbeat{ID: id, Epoch: b.Epoch, ImageVersion: w.image.Version(),
-				WantFence: w.rng.IntN(6) == 0, WantShutDown: w.rng.IntN(6) == 0, FailedReplicas: failed})
+				WantFence: w.rng.IntN(6) == 0, WantShutDown: w.rng.IntN(6) == 0, FailedReplicas: failed, Logs: w.randomLogs(id)})
 			if err != nil {
 				w.t.Fatal(err)
 			}
@@ -240,12 +243,16 @@ func (w *world) step() {
 	}
 }
 
-// randomLogs returns logs for most partitions.
-func (w *world) randomLogs() (logs []metadata.ReplicaLog) {
+// randomLogs returns logs for most partitions. Most of them were synced by the broker's registered process.
+func (w *world) randomLogs(broker int32) (logs []metadata.ReplicaLog) {
+	var epoch int64
+	if b := w.image.Broker(broker); b != nil && w.rng.IntN(4) > 0 {
+		epoch = b.Epoch
+	}
 	for t := range w.image.Topics() {
 		for i := range t.Partitions {
 			if w.rng.IntN(8) > 0 {
-				logs = append(logs, metadata.ReplicaLog{TopicID: t.ID, Partition: int32(i), End: metadata.LogEnd{Offset: w.rng.Int64N(3)}})
+				logs = append(logs, metadata.ReplicaLog{TopicID: t.ID, Partition: int32(i), End: metadata.LogEnd{Offset: w.rng.Int64N(3)}, SyncedEpoch: epoch})
 			}
 		}
 	}

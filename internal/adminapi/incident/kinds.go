@@ -240,7 +240,7 @@ var table = []Row{
 		Meaning: "85 % of a disk's bytes or inodes are used.",
 		Guide:   "guides/operations.md#a-disk-is-full"},
 	{Kind: KindSaved, Severity: Notice,
-		Meaning: "Acknowledged records were given up, and are saved in a data directory."},
+		Meaning: "Records that may have been acknowledged were given up, and are saved in a data directory."},
 	{Kind: KindRepaired, Severity: Notice,
 		Meaning: "In the last three days, damaged records were repaired or given up. The disk may be failing.",
 		Guide:   "guides/damage.md#after-a-repair"},

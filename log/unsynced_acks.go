@@ -1,0 +1,79 @@
+package log
+
+import (
+	"errors"
+	"path/filepath"
+
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// After a crash, a broker has to know which of its logs had synced all that they acknowledged. Its settings do not say so: they may
+// have changed just before the crash, or since. So each data directory has a checkpoint that lists the other logs.
+//
+// The checkpoint also names the broker epoch of the process that wrote it. A program that does not know the file leaves it in place,
+// but registers with another epoch. A file that is missing or cannot be read says nothing, so no log then counts as synced.
+
+// UnsyncedAcksName is the name of that checkpoint.
+const UnsyncedAcksName = ".barnabas-unsynced-acks"
+
+// brokerEpochEntry has the broker epoch as its offset.
+var brokerEpochEntry = protocol.TopicPartition{Topic: checkpoint.OwnPrefix + "broker-epoch"}
+
+func (d *dataDir) unsyncedAcksPath() string { return filepath.Join(d.path, UnsyncedAcksName) }
+
+// StoreUnsyncedAcks durably notes that, in a broker epoch, only the given partitions may have acknowledged records without a sync.
+// The caller serializes it with [Manager.ForgetUnsyncedAcks].
+func (m *Manager) StoreUnsyncedAcks(brokerEpoch int64, partitions []protocol.TopicPartition) error {
+	entries := []checkpoint.PartitionOffset{{Partition: brokerEpochEntry, Offset: brokerEpoch}}
+	for _, tp := range partitions {
+		entries = append(entries, checkpoint.PartitionOffset{Partition: tp})
+	}
+	var errs []error
+	for _, d := range m.onlineDirs() { // each has the whole list, so that a log can move between them
+		if err := checkpoint.NewFile(m.opts.FS, d.unsyncedAcksPath()).Write(entries); err != nil {
+			errs = append(errs, d.fail("write a checkpoint", err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// ForgetUnsyncedAcks durably removes what [Manager.StoreUnsyncedAcks] has noted. It needs no room on the disk.
+func (m *Manager) ForgetUnsyncedAcks() error {
+	var errs []error
+	for _, d := range m.onlineDirs() {
+		err := retryOnShortage(func() error {
+			if err := removeIfExists(m.opts.FS, d.unsyncedAcksPath()); err != nil {
+				return err
+			}
+			return m.opts.FS.SyncDir(d.path)
+		})
+		if err != nil {
+			errs = append(errs, d.fail("remove a checkpoint", err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// SyncedEpochs returns the logs that the stored checkpoints do not list, each with the broker epoch of its directory's checkpoint. In
+// that epoch, the log has acknowledged only synced records.
+func (m *Manager) SyncedEpochs() map[*Log]int64 {
+	stored := map[*dataDir]map[protocol.TopicPartition]int64{}
+	for _, d := range m.onlineDirs() {
+		entries, isVerified, err := checkpoint.NewFile(m.opts.FS, d.unsyncedAcksPath()).ReadVerified()
+		if err != nil {
+			m.opts.Logger.Warn("checkpoint file cannot be read and is ignored", "dir", d.path, "err", err)
+		} else if isVerified {
+			stored[d] = entries
+		}
+	}
+	epochs := map[*Log]int64{}
+	for l := range m.Logs() {
+		entries := stored[l.location.Load().dir]
+		epoch, hasEpoch := entries[brokerEpochEntry]
+		if _, isListed := entries[l.partition]; hasEpoch && !isListed {
+			epochs[l] = epoch
+		}
+	}
+	return epochs
+}
