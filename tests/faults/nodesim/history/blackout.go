@@ -21,7 +21,7 @@ var blackout = fault{"blackout", harmsNodes, (*site).blackOut}
 // of records for which no producer waits, or producers that wait only for the leader.
 func (s *shape) chooseBlackouts() {
 	one, three := layout{1, 1, 1}, layout{3, 3, 3}
-	s.East = oneOf(one, one, one, layout{2, 1, 2}, three, three, three, layout{4, 1, 3})
+	s.East = oneOf(one, one, one, layout{2, 1, 2}, three, three, three, layout{4, 1, 3}, layout{4, 1, 3})
 	s.Workloads = append([]string{oneOf("acks-0", "acks-1")}, someOf(oneOf(2, 3), []string{"plain", "idempotent", "offsets", "exactly-once",
 		"classic-group", "consumer-group", "share-group", "compaction", "follower-fetching", "tiering"})...)
 	s.Racks = s.Racks || s.has("follower-fetching")
@@ -38,6 +38,9 @@ func (s *site) blackOut() {
 		for _, m := range s.machines {
 			down.Go(func() { m.cutPower(rand.N(5 * time.Second)) })
 		}
+		return
+	}
+	if s.world.HasBlackouts && oneIn(3) && s.blackOutWithAbsence() {
 		return
 	}
 	oneOf(func() {}, s.awaitWriteOrSync, s.awaitWriteOrSync, s.stallDisks, s.stallDisks, s.stallDisks, s.killBeforeSyncs)()

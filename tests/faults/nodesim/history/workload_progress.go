@@ -137,6 +137,10 @@ func (c *steadyClient) isHealthy(state *metadata.Partition, changed time.Time) b
 	if state.Leader < 0 || len(state.ISR) < c.minISR || state.IsReassigning() {
 		return false
 	}
+	// A replica has returned from a crash while it was in sync. The leader has waited for it, and needs the controller to go on without it.
+	if state.Eligible.HoldsCommits() {
+		return false
+	}
 	n, leader := &c.site.world.network, c.site.machine(state.Leader)
 	if n.isDisturbed(route{probeHost, leader.host, c.site.world.clientPort()}) {
 		return false
