@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,10 +68,20 @@ var hashOfKey = regexp.MustCompile(`(hash :?= )((?:typ\.Hasher|memHash\w+)\(.*\)
 var scalePatches = []patch{
 	{"log/trust.go", "const trustPeriod = time.Minute", "const trustPeriod = time.Second"},
 	{"log/journal_sync_notes.go", "const syncNotePause = time.Second", "const syncNotePause = 50 * time.Millisecond"},
-	{"log/journal.go", "cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize)", "min($0, 128<<10)"},
+	{"log/journal.go", "cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize)", "min($0, 8<<10<<(2*d.manager.opts.Rand(3)))"}, // 1, 7 or 31 frames
+	// The topic "ledger" stands for a log that has more than 16 MiB behind any damage.
+	{"log/repair_producers.go", "<= recallSizeAfterCrash", `$0 && l.partition.Topic != "ledger"`},
 	{"metadata/raftstore/options.go", "o.SnapshotThreshold = 4096", "o.SnapshotThreshold = 32"},
 	{"metadata/raftstore/store.go", "config.TrailingLogs = aloneTrailingLogs", "$0; config.SnapshotInterval = 10 * time.Second"},
 	{"metadata/raftstore/log_growth.go", "return raft.DefaultConfig().TrailingLogs", "return min(8, raft.DefaultConfig().TrailingLogs)"},
+}
+
+// probePatches let a node log what a history counts and aims at, and cannot see otherwise.
+var probePatches = []patch{
+	{"log/syncer.go", "frame = s.dir.journal.reserveTails(tails)",
+		"$0; if frame == nil && s.dir.journal.isFull() { s.dir.manager.opts.Logger.Info(`the journal is full`) }"},
+	{"log/journal.go", "var errNoFreeFile =",
+		"func (j *journal) isFull() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.current == nil && len(j.files) >= journalMaxFiles }; $0"},
 }
 
 // clockPatches give files the time of their last write. A disk in memory only counts its changes, so retention would take a damaged segment,
@@ -100,7 +111,7 @@ func build(t *testing.T, sources map[string]string) string {
 	for _, p := range runtimePatches {
 		p.apply(t, sources, library)
 	}
-	for _, p := range append(scalePatches, clockPatches...) {
+	for _, p := range slices.Concat(scalePatches, probePatches, clockPatches) {
 		p.apply(t, sources, repository)
 	}
 	environment := []string{"GOROOT=" + goRoot, "GOTOOLCHAIN=local", "CGO_ENABLED=0"}

@@ -41,6 +41,7 @@ var faults = []fault{
 	{"kill", harmsNodes, func(s *site) { s.anyMachine().crash(outage()) }},
 	{"power cut", harmsNodes, func(s *site) { s.anyMachine().cutPower(outage()) }},
 	blackout,
+	cutAtFullJournal,
 	{"pause", harmsNodes, func(s *site) { s.anyMachine().pause(outage()) }},
 	{"hanging disk", harmsNodes, func(s *site) { s.anyMachine().hangDisk(outage()) }},
 	{"slow disk", harmsNodes, func(s *site) { s.anyMachine().slowDisk(outage()) }},
@@ -68,7 +69,7 @@ func (w *world) injectFaults(length time.Duration) {
 	once := w.chooseLongFaults()
 	switch {
 	case w.HasBlackouts:
-		kinds, sequences = append(someOf(2, faults), blackout, blackout), oneOf(1, 1, 2)
+		kinds, sequences = append(someOf(2, faults), blackout, blackout, cutAtFullJournal), oneOf(1, 1, 2)
 	case w.HasDamage:
 		// After a failed write, a start cuts damage off together with the unsynced batches behind it, which may be their one good copy.
 		others := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.name == "full disk" && !w.isDurable() })

@@ -33,7 +33,7 @@ type machine struct {
 	hangsUntil, slowUntil, fullUntil time.Time
 	syncsStallUntil, someStallUntil  time.Time
 	accesses                         []fileAccess // the recent ones, in a history with damage
-	killedAt                         time.Time
+	killedAt, journalWasFull         time.Time
 	filesWithWrongEpoch              []string
 
 	isTaken    bool // by a fault that ends or pauses the process

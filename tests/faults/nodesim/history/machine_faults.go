@@ -79,6 +79,9 @@ func (m *machine) cutPower(d time.Duration) {
 func (m *machine) losePower() (connect func()) {
 	w := m.site.world
 	w.count("power cuts")
+	if time.Since(m.journalWasFull) < 2*time.Second {
+		w.count("power cuts with a full journal")
+	}
 	connect = w.network.addRule(drop, func(l *link) bool { return l.touches(m.host) })
 	m.kill()
 	m.disk = m.disk.AfterPowerCut(rand.Uint64())

@@ -62,6 +62,11 @@ func (l nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if w.traceLevel >= traceNodes && !strings.HasPrefix(r.Message, "KafkaConfig values") {
 		w.note("%s %s %s %v", p.name, r.Level, r.Message, slices.AppendSeq(slices.Clone(l.attrs), r.Attrs))
 	}
+	if r.Message == fullJournalEvent {
+		w.noteFullJournal(p)
+		return nil
+	}
+	w.checkNoFalseAlarm(p, r.Message)
 	if l.rates[r.Message] == nil {
 		l.rates[r.Message] = new(rate)
 	}
