@@ -299,7 +299,10 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 			continue // deleted or replaced during the assessment; the next call assesses it again
 		}
 		if err != nil {
-			c.markUncleanable(tp)
+			// A range that cannot be read is repaired when a reader or the background check has found it.
+			if !vfs.IsUnreadable(err) && !errors.Is(err, ErrDamaged) {
+				c.markUncleanable(tp)
+			}
 			errs = append(errs, fmt.Errorf("assess %s for compaction: %w", tp, err))
 			continue
 		}
@@ -453,6 +456,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	}
 	err = fmt.Errorf("compact %s: %w", l.partition, err)
 	switch {
+	case vfs.IsUnreadable(err): // the range was readable when the pass verified it; the next pass notes it as damage
 	case vfs.IsDiskError(err):
 		c.opts.OnDirFailure(l.log.DataDir(), err)
 	case vfs.IsDescriptorOrMemoryShortage(err), vfs.IsDiskFull(err), errors.Is(err, ErrDamaged): // a later pass will retry

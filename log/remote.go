@@ -16,7 +16,7 @@ import (
 // as one log, through the methods in this file. In the other files of this package, "log start offset" usually means the local start
 // offset.
 
-// Remote is the object store as the logs see it. No method blocks, and all may be called with a log's lock held.
+// Remote is the object store as the logs see it. Apart from ReadCopy, no method blocks, and all may be called with a log's lock held.
 type Remote interface {
 	// Offsets returns zeros for a partition that is not tiered.
 	Offsets(l *Log) RemoteOffsets
@@ -30,6 +30,17 @@ type Remote interface {
 	// If the block must be downloaded first, the error is a [PendingError]. If the store fails, or has lost records between offset and the
 	// block, the error is [ErrRemoteUnavailable].
 	Block(l *Log, offset, minTimestamp int64, reader string) (*RemoteBlock, error)
+	// ReadCopy is [Log.ReadRemoteCopy].
+	ReadCopy(ctx context.Context, l *Log, wanted OffsetRange) (Copy, error)
+}
+
+// ReadRemoteCopy downloads a part of the wanted offsets for a repair of this log, from its remote segments or its backup. Offsets that the
+// object store has lost are left out, as a replica leaves out its damage. After an error, the store may still have them.
+func (l *Log) ReadRemoteCopy(ctx context.Context, wanted OffsetRange) (Copy, error) {
+	if r := l.manager.remote.Load(); r != nil {
+		return (*r).ReadCopy(ctx, l, wanted)
+	}
+	return Copy{}, nil
 }
 
 // AnyTimestamp is the minTimestamp that a consumer's fetch passes to [Remote.Block]. It matches every block. It also shows that the reader

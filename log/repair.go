@@ -2,15 +2,14 @@ package log
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 )
 
-// A repair replaces a damaged range of offsets with the batches of another replica, the source. It has these steps:
+// A repair replaces a damaged range of offsets with the batches of a source: another replica, or the object store. It has these steps:
 //
 //  1. It copies the batches into a temporary file, and checks that they are intact and from this log's history (repair_copy.go).
-//  2. It finds the bytes that they replace (repair_cut.go).
+//  2. It finds the bytes that they replace (repair_cut.go), and fits the copy to the compaction around them (repair_compaction.go).
 //  3. If the copy is what those bytes once were, it overwrites them in place. Otherwise it writes new segments (repair_install.go).
 //  4. It corrects the transaction indexes and the producer state (repair_producers.go).
 //  5. It takes the range off the list of damage.
@@ -29,6 +28,10 @@ type NoCopyError struct {
 	Reason string
 	// Part is a part of the range that the source may be able to replace. It is empty if there is none.
 	Part OffsetRange
+	// HasRecords says that the source has the range, although its copy cannot be used yet. So the records are not lost.
+	HasRecords bool
+	// HasLastResort says that [Log.RepairAsLastResort] may succeed with this source.
+	HasLastResort bool
 }
 
 func (e *NoCopyError) Error() string { return e.Reason }
@@ -36,9 +39,24 @@ func (e *NoCopyError) Error() string { return e.Reason }
 // ErrRepairOutdated says that the log or the source has changed during a repair, which has to begin again with the present [Log.Damage].
 var ErrRepairOutdated = errors.New("the log has changed during the repair")
 
+// ErrTxnUndecided says that a repair has installed its copy, but that some of the offsets stay listed as damaged. They belong to a
+// transaction whose marker may be in other damage, so the repair has to be repeated when that damage has ended.
+var ErrTxnUndecided = errors.New("the records are repaired, but their transaction may end in other damaged records")
+
 // Repair replaces the damaged offsets with the batches that read returns. If it succeeds, they are on the disk and are served. The error
-// is one of read, a [NoCopyError], [ErrRepairOutdated], or one of the disk.
-func (l *Log) Repair(damaged OffsetRange, read CopyReader) error {
+// is one of read, a [NoCopyError], [ErrRepairOutdated], [ErrTxnUndecided], or one of the disk.
+func (l *Log) Repair(damaged OffsetRange, read CopyReader) error { return l.repair(damaged, read, nil) }
+
+// RepairAsLastResort is [Log.Repair] for offsets for which it has failed with each source, although all have responded. Replicas that are
+// damaged in different places could otherwise wait for each other for ever. others are the remaining sources. It differs in two ways:
+//
+//   - It needs no intact source behind the range; see repair_prune.go.
+//   - It believes a single gap in a topic that is not compacted now; see [replacement.checkGaps].
+func (l *Log) RepairAsLastResort(damaged OffsetRange, read CopyReader, others []CopyReader) error {
+	return l.repair(damaged, read, append([]CopyReader{read}, others...))
+}
+
+func (l *Log) repair(damaged OffsetRange, read CopyReader, allSources []CopyReader) error {
 	l.repairMu.Lock()
 	defer l.repairMu.Unlock()
 	defer l.manager.pauseCleaning(l.partition)()
@@ -53,12 +71,14 @@ func (l *Log) Repair(damaged OffsetRange, read CopyReader) error {
 		if err != nil {
 			return err
 		}
+		r.allSources, r.isWidened = allSources, wanted != damaged
 		from, err := r.copyAndInstall()
 		r.discard()
 		var noCopy *NoCopyError
 		switch {
-		case errors.As(err, &noCopy) && (wanted != damaged || r.to > damaged.To):
-			return &NoCopyError{Reason: "it is compacted differently, so more offsets must be copied, but " + noCopy.Reason}
+		case errors.As(err, &noCopy) && r.isWidened:
+			return &NoCopyError{Reason: "it is compacted differently, so more offsets must be copied, but " + noCopy.Reason,
+				HasRecords: true, HasLastResort: true}
 		case errors.Is(err, errSegmentGone):
 			return ErrRepairOutdated
 		case err != nil || from >= r.from:
@@ -86,12 +106,13 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 		return 0, err
 	}
 	if !isOriginal {
-		if from, err := r.reconcileCompaction(); err != nil || from < r.from {
+		if from, err := r.reconcileCompaction(cuts); err != nil || from < r.from {
 			return from, err
 		}
 	}
 	if r.size == 0 && slices.ContainsFunc(cuts, r.leavesBadBytes) {
 		// No batch would separate the repaired offsets from the bad bytes that stay, so they would count as damaged again.
+		r.isWidened = false
 		return 0, &NoCopyError{Reason: "it has only a gap of the damaged offsets"}
 	}
 	// A start reads the end of a log to rebuild the producer state, and had to do so without the damaged batches.
@@ -100,9 +121,11 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 	mayMislead := !isOriginal || wasPassed || slices.ContainsFunc(l.Damage(), func(d Damage) bool {
 		return d.From < r.to && d.To > r.from && (d.MayLackAborts || !d.Found.After(l.manager.runningSince))
 	})
+	err = errNeedsNewFile
 	if isOriginal && r.isInTimeIndex(cuts[0].segment) {
 		err = r.overwrite(cuts[0])
-	} else {
+	}
+	if errors.Is(err, errNeedsNewFile) {
 		err = r.rewriteSegments()
 	}
 	if err != nil {
@@ -110,7 +133,7 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 	}
 	// If the segment had the copy already, an earlier attempt may have installed it in the place of other batches, and then failed.
 	mayMislead = mayMislead || (!cuts[0].hasBadBytes && !r.hasChangedBytes)
-	l.manager.opts.Logger.Info("repaired damaged records with the copy of another replica", "partition", l.partition,
+	l.manager.opts.Logger.Info("repaired damaged records with a good copy", "partition", l.partition,
 		"firstOffset", r.from, "lastOffset", r.to-1, "bytes", r.size)
 	return r.from, r.release(mayMislead)
 }
@@ -127,7 +150,7 @@ func (r *replacement) release(mayMislead bool) error {
 		}
 	}
 	settled := r.to
-	if r.hasProducers || l.producersSeen.Load() || r.hasGaps {
+	if r.hasProducers || l.producersSeen.Load() || r.gapCount > 0 {
 		var err error
 		if settled, err = r.correctProducers(mayMislead); err != nil {
 			return err
@@ -139,73 +162,24 @@ func (r *replacement) release(mayMislead bool) error {
 	if err := l.clearDamage(r.from, settled); err != nil || settled == r.to {
 		return err
 	}
-	return &NoCopyError{Reason: fmt.Sprintf("the transaction that is open at offset %d may end in other damaged records", settled)}
+	return ErrTxnUndecided
 }
 
-// reconcileCompaction makes sure that the copy fits between the batches around it, although each replica compacts its own log. It may
-// copy further offsets. If the copy has to begin at an earlier offset, it returns that offset, and otherwise r.from.
-func (r *replacement) reconcileCompaction() (from int64, err error) {
-	l := r.log
-	own, source := l.CompactionBounds(), r.bounds
-	if !r.isCompacted() {
-		if r.firstGap.From < r.firstGap.To && !l.Config().Mirror {
-			// Nothing but a loss explains the gap. If we copied it, we would hide the loss, and not ask the other replicas.
-			return 0, r.lacksError(r.firstGap)
-		}
-		return r.from, nil
+// releaseIntact takes offsets off the list of damage whose batches have turned out to be intact. The caller holds repairMu.
+//
+// The batches may be those of a repair that a crash has interrupted before it corrected the transaction indexes. Without the replay,
+// consumers would take its aborted records for committed ones.
+func (l *Log) releaseIntact(intact OffsetRange) error {
+	r, err := l.newReplacement(intact, nil)
+	if err != nil {
+		return err
 	}
-	// This log may have removed tombstones and markers after the range. If the source still has a value that such a tombstone deletes,
-	// the key would be back. If it has a batch of a transaction whose marker is gone here, that transaction would never end. So the copy
-	// goes on until it includes those tombstones and markers.
-	mayRevive := source.CleanBelow < own.RemovedBelow && r.size > 0
-	if r.to < own.RemovedBelow && (mayRevive || len(r.openTxns) > 0) {
-		if own.RemovedBelow > l.LogEndOffset() {
-			return 0, errors.New("this replica has to catch up with its leader first")
-		}
-		if err := r.copyUpTo(own.RemovedBelow, !mayRevive); err != nil {
-			return 0, err
-		}
+	settled, err := r.correctProducers(true)
+	if err == nil {
+		err = l.clearIntact(OffsetRange{intact.From, settled})
 	}
-	// The same can happen the other way round: the copy may lack a tombstone or a marker for a record that this log has before the range.
-	// The copy then begins before those records.
-	removedBelow := min(r.bounds.RemovedBelow, r.to)
-	if start := l.LocalStartOffset(); r.hasGaps && removedBelow > r.from && r.from > start {
-		if own.CleanBelow < removedBelow {
-			return start, nil
-		}
-		first, err := r.firstTxnWithoutMarker()
-		if err != nil || first < r.from {
-			return max(first, start), err
-		}
+	if err == nil && settled < intact.To {
+		return ErrTxnUndecided
 	}
-	return r.from, r.inheritBounds(removedBelow)
-}
-
-// isCompacted reports whether compaction may have changed the range, here or at the source.
-func (r *replacement) isCompacted() bool {
-	l := r.log
-	return l.Config().Compact || max(l.CompactionBounds().CleanBelow, r.bounds.CleanBelow) > max(r.from, l.LocalStartOffset())
-}
-
-// inheritBounds makes the log's bounds true for the copy, and stores them, before the copy becomes a part of the log.
-func (r *replacement) inheritBounds(removedBelow int64) error {
-	l := r.log
-	cleanBelow := max(r.from, r.bounds.CleanBelow)
-	if r.size == 0 {
-		cleanBelow = math.MaxInt64
-	}
-	if c := l.manager.cleaner; c != nil {
-		if err := c.TruncateCheckpoint(l.DataDir(), l.partition, cleanBelow); err != nil {
-			return err
-		}
-	}
-	l.mu.Lock()
-	b := l.storedBounds()
-	b.CleanBelow = min(b.CleanBelow, cleanBelow)
-	if r.hasGaps && removedBelow > r.from {
-		b.RemovedBelow = max(b.RemovedBelow, removedBelow)
-	}
-	l.setBounds(b)
-	l.mu.Unlock()
-	return l.SyncBounds()
+	return err
 }

@@ -1,10 +1,13 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -15,34 +18,53 @@ const replacementName = "repair.tmp"
 type replacement struct {
 	log         *Log
 	read        CopyReader
-	truncations uint32 // Log.truncations when the repair began
-	from, to    int64  // the offsets that it replaces; they grow to include whole batches
-	next        int64  // the copy is complete below this offset
+	allSources  []CopyReader // only in Log.RepairAsLastResort
+	truncations uint32       // Log.truncations when the repair began
+	isWidened   bool         // the source has the damaged offsets, and is asked for others because of compaction
+	from, to    int64        // the offsets that it replaces; they grow to include whole batches
+	next        int64        // the copy is complete below this offset
 
 	path string
 	file File
-	size int64
+	copyFacts
 
+	hasChangedBytes bool // it was written in place, over other bytes
+}
+
+// copyFacts describes the batches in the file of a [replacement].
+type copyFacts struct {
+	size         int64
 	bounds       CompactionBounds // of the source
 	hasBounds    bool
 	epochs       []EpochEntry // of the batches
 	hasNewEpochs bool         // the log's leader epochs lack some of them
 	hasBadEpochs bool         // those that begin in the replaced offsets are wrong
 	maxTimestamp int64
-	hasGaps      bool        // some offset has no record
+	mayHideLoss  bool        // see Copy
+	gapCount     int         // of gaps between batches, and batches that lack records
+	lastGapEnd   int64       // the offset after the last of those
 	firstGap     OffsetRange // the first offsets that no batch covers
 	hasProducers bool
-	openTxns     map[int64]bool // the producers whose last batch is transactional, and no marker
-	markers      map[int64]bool // offsets
-	hasMarkerOf  map[int64]bool // by producer id
-
-	hasChangedBytes bool // it was written in place, over other bytes
+	openTxns     map[int64]int64        // the first offsets of the transactions without a marker, by producer id
+	markers      map[int64]bool         // offsets
+	firstMarkers map[int64]copiedMarker // by producer id
 }
+
+type copiedMarker struct {
+	offset  int64
+	isAbort bool
+}
+
+func newCopyFacts() copyFacts {
+	return copyFacts{maxTimestamp: noTimestamp, openTxns: map[int64]int64{}, markers: map[int64]bool{}, firstMarkers: map[int64]copiedMarker{}}
+}
+
+func (r *replacement) isLastResort() bool { return r.allSources != nil }
 
 func (l *Log) newReplacement(wanted OffsetRange, read CopyReader) (*replacement, error) {
 	r := &replacement{
 		log: l, read: read, from: wanted.From, to: wanted.To, next: wanted.From, path: filepath.Join(l.Dir(), replacementName),
-		maxTimestamp: noTimestamp, openTxns: map[int64]bool{}, markers: map[int64]bool{}, hasMarkerOf: map[int64]bool{},
+		copyFacts: newCopyFacts(),
 	}
 	l.mu.Lock() // waits for a truncation that is under way
 	defer l.mu.Unlock()
@@ -78,7 +100,16 @@ func (r *replacement) copyUpTo(end int64, untilTxnsEnd bool) error {
 		if err != nil {
 			return err
 		}
+		// A copy that is widened may pass offsets that an operator has given up. It would otherwise wait for them for ever.
+		givenUp := r.log.damage.Load().passAccepted(r.next)
+		if c.Has.From < c.Has.To && c.Has.To < end && r.log.damage.Load().passAccepted(c.Has.To) > c.Has.To {
+			c.Has.To = end // the next response tells what follows them
+		}
 		switch {
+		case givenUp > r.next && (c.Has.From != r.next || c.Next <= r.next):
+			r.noteGapUpTo(min(givenUp, end))
+			r.to = max(r.to, r.next)
+			continue
 		case untilTxnsEnd && (c.Has.From != r.next || c.Next <= r.next):
 			return &NoCopyError{Reason: fmt.Sprintf("it lacks offset %d, where a transaction of the copy goes on", r.next)}
 		case c.Has.From >= c.Has.To:
@@ -101,6 +132,7 @@ func (r *replacement) copyUpTo(end int64, untilTxnsEnd bool) error {
 			r.bounds, r.hasBounds = c.Bounds, true
 		}
 		r.bounds = CompactionBounds{CleanBelow: min(r.bounds.CleanBelow, c.Bounds.CleanBelow), RemovedBelow: max(r.bounds.RemovedBelow, c.Bounds.RemovedBelow)}
+		r.mayHideLoss = r.mayHideLoss || c.MayHideLoss
 		if err := r.add(&c, end, untilTxnsEnd); err != nil {
 			return err
 		}
@@ -114,7 +146,7 @@ func (r *replacement) copyUpTo(end int64, untilTxnsEnd bool) error {
 
 // lacksError says that the source lacks some offsets. It names the offsets before them as the part that the source has or, if there are
 // none, the offsets after them.
-func (r *replacement) lacksError(lacked OffsetRange) error {
+func (r *replacement) lacksError(lacked OffsetRange) *NoCopyError {
 	part := OffsetRange{r.from, lacked.From}
 	if part.From >= part.To {
 		part = OffsetRange{lacked.To, r.to}
@@ -140,7 +172,7 @@ func (r *replacement) checkHistory(c *Copy, end int64) error {
 	// If a start has rebuilt the epochs from the batches, an epoch that begins inside the damage seems to begin after it.
 	mayLackEpoch := c.AnchorOffset < end && l.EpochForOffset(min(end, last)) != c.AnchorEpoch
 	if isUnproven || ((own < 0 || mayLackEpoch) && c.HighWatermark < c.Next) {
-		return &NoCopyError{Reason: fmt.Sprintf("its records below offset %d are not known to be committed", c.Next)}
+		return &NoCopyError{Reason: fmt.Sprintf("its records below offset %d are not known to be committed", c.Next), HasRecords: true}
 	}
 	return nil
 }
@@ -154,7 +186,11 @@ func (r *replacement) add(c *Copy, end int64, untilTxnsEnd bool) (err error) {
 			err = r.checkBatch(&h, c, end)
 		}
 		if err != nil {
-			return &NoCopyError{Reason: fmt.Sprintf("its batch after offset %d is unusable: %v", r.next-1, err), Part: OffsetRange{r.from, r.next}}
+			// Apache Kafka sends a damaged batch as it is. The batches behind it may be intact.
+			noCopy := r.lacksError(OffsetRange{r.next, endOfBadBatch(&h, r.next)})
+			noCopy.Reason = fmt.Sprintf("its batch after offset %d is unusable: %v", r.next-1, err)
+			noCopy.HasRecords = errors.As(err, new(*keys.UnknownKeyError))
+			return noCopy
 		}
 		r.noteBatch(&h, &full, c.Batches[pos:h.end()])
 		pos = h.end()
@@ -173,6 +209,15 @@ func (r *replacement) add(c *Copy, end int64, untilTxnsEnd bool) (err error) {
 	_, err = r.file.WriteAt(c.Batches[:pos], r.size)
 	r.size += pos
 	return err
+}
+
+// endOfBadBatch returns the offset from which to go on behind a damaged batch that was sent for the offset next. Its header counts only as
+// far as it is plausible, because a raised offset would make us pass intact batches.
+func endOfBadBatch(h *batchHeader, next int64) int64 {
+	if h.baseOffset <= next && h.lastOffset-h.baseOffset < h.size {
+		return max(next, h.lastOffset) + 1
+	}
+	return next + 1
 }
 
 // checkBatch verifies a batch of c. The checksum covers neither its base offset nor its leader epoch.
@@ -229,7 +274,9 @@ func (r *replacement) noteBatch(h *batchHeader, full *protocol.RecordBatch, batc
 	r.from = min(r.from, first)
 	r.noteGapUpTo(first)
 	r.next, r.maxTimestamp = h.lastOffset+1, max(r.maxTimestamp, h.maxTime)
-	r.hasGaps = r.hasGaps || count <= h.lastOffset-first
+	if count <= h.lastOffset-first {
+		r.gapCount, r.lastGapEnd = r.gapCount+1, r.next
+	}
 	if n := len(r.epochs); n == 0 || r.epochs[n-1].Epoch != h.epoch {
 		r.epochs = append(r.epochs, EpochEntry{Epoch: h.epoch, StartOffset: first})
 	}
@@ -239,11 +286,21 @@ func (r *replacement) noteBatch(h *batchHeader, full *protocol.RecordBatch, batc
 	r.hasProducers = true
 	switch {
 	case full.IsControl() && count > 0:
-		r.markers[first], r.hasMarkerOf[full.ProducerID] = true, true
+		r.markers[first] = true
+		if _, isKnown := r.firstMarkers[full.ProducerID]; !isKnown {
+			r.firstMarkers[full.ProducerID] = copiedMarker{offset: first, isAbort: isAbortMarker(full, batch)}
+		}
 		delete(r.openTxns, full.ProducerID)
 	case full.IsTransactional() && !full.IsControl():
-		r.openTxns[full.ProducerID] = true
+		if _, isOpen := r.openTxns[full.ProducerID]; !isOpen {
+			r.openTxns[full.ProducerID] = first
+		}
 	}
+}
+
+func isAbortMarker(h *protocol.RecordBatch, batch []byte) bool {
+	kind, err := producer.ParseControlType(h, batch)
+	return err == nil && kind == protocol.ControlAbort
 }
 
 // noteGapUpTo notes that the copy has no batch between r.next and offset.
@@ -253,8 +310,13 @@ func (r *replacement) noteGapUpTo(offset int64) {
 	}
 	if r.firstGap == (OffsetRange{}) {
 		r.firstGap = OffsetRange{r.next, offset}
+	} else if r.firstGap.To == r.next {
+		r.firstGap.To = offset
 	}
-	r.next, r.hasGaps = offset, true
+	if r.gapCount == 0 || r.lastGapEnd < r.next { // one gap can reach over several responses
+		r.gapCount++
+	}
+	r.next, r.lastGapEnd = offset, offset
 }
 
 // firstOffsetAndCount reads the records in a message of magic 0 or 1, whose header has only the last offset.

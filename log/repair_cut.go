@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"syscall"
 
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -124,7 +123,7 @@ func (r *replacement) isOriginalOf(cuts []cut) (bool, error) {
 	if len(cuts) > 1 || c.end-c.start != r.size || r.size == 0 {
 		return false, nil
 	}
-	if !r.hasGaps {
+	if r.gapCount == 0 {
 		return true, nil // the source has every record, and this log cannot have had fewer in as many bytes
 	}
 	// Two logs that are compacted differently can have the same size by chance. But if either the checksum of a batch or all that it
@@ -135,7 +134,7 @@ func (r *replacement) isOriginalOf(cuts []cut) (bool, error) {
 	}
 	defer o.file.release()
 	var buf, old []byte
-	file := &salvagedFile{File: o.file.f}
+	file := r.log.salvaged(o)
 	for scan := r.batches(); ; {
 		if more, err := scan.scan(); !more {
 			return err == nil, err
@@ -193,7 +192,7 @@ func (l *Log) walkIntactBatches(s *segment, size, limit, offset int64) (*intactB
 		w.close()
 		return nil, err
 	}
-	w.scan.reset(&salvagedFile{File: w.open.file.f}, w.open.path, min(size, info.Size()), s.baseOffset, limit)
+	w.scan.reset(l.salvaged(w.open), w.open.path, min(size, info.Size()), s.baseOffset, limit)
 	// The index has no checksum, and its entry may point into damage. It counts only if it leads to the intact batch that it names.
 	for target := offset; target > s.baseOffset; {
 		e, _, err := w.open.lookupOffset(target)
@@ -210,40 +209,6 @@ func (l *Log) walkIntactBatches(s *segment, size, limit, offset int64) (*intactB
 		target = min(target, s.baseOffset+e.Key) - 1
 	}
 	return w, nil
-}
-
-// salvagedFile reads zeros in the place of a few bad sectors, which then count as bad bytes like any others.
-type salvagedFile struct {
-	File
-	badPages map[int64]bool
-}
-
-// ReadAt implements io.ReaderAt.
-func (f *salvagedFile) ReadAt(b []byte, pos int64) (n int, err error) {
-	const page, maxBadPages = 4096, 32
-	if n, err = f.File.ReadAt(b, pos); !errors.Is(err, syscall.EIO) {
-		return n, err
-	}
-	if f.badPages == nil {
-		f.badPages = map[int64]bool{}
-	}
-	for n = 0; n < len(b); {
-		at := pos + int64(n)
-		part := b[n:min(len(b), n+int(page-at%page))]
-		if !f.badPages[at/page] {
-			read, err := f.File.ReadAt(part, at)
-			if read < len(part) && (!errors.Is(err, syscall.EIO) || len(f.badPages) == maxBadPages) {
-				return n + read, err
-			} else if read < len(part) {
-				f.badPages[at/page] = true
-			}
-		}
-		if f.badPages[at/page] {
-			clear(part)
-		}
-		n += len(part)
-	}
-	return n, nil
 }
 
 func (w *intactBatches) close() {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
@@ -32,8 +33,13 @@ func (r *replacement) isInTimeIndex(s *segment) bool {
 	return err == nil && s.baseOffset+int64(e.Value) < r.to
 }
 
+var errNeedsNewFile = errors.New("the segment cannot be repaired in place")
+
 // overwrite writes the original bytes over the damaged ones. No position changes, so the indexes and the journal stay true. A write that a
 // crash tears changes no intact byte.
+//
+// It returns errNeedsNewFile if the disk cannot read the old bytes. The kernel reads a page, or a whole large folio, before it changes a
+// part of it, so the write would fail. And a bad sector that stayed beside the copy would keep the copy unreadable too.
 func (r *replacement) overwrite(c cut) error {
 	l, s := r.log, c.segment
 	o, err := l.acquireSegment(s, false)
@@ -47,15 +53,19 @@ func (r *replacement) overwrite(c cut) error {
 		if n, err := r.file.ReadAt(piece, pos); n < len(piece) {
 			return cmp.Or(err, errShortRegion)
 		}
-		if !r.hasChangedBytes {
-			old := make([]byte, len(piece))
-			r.hasChangedBytes = readOrZeros(o.file.f, old, c.start+pos) != nil || !bytes.Equal(old, piece)
+		old := make([]byte, len(piece))
+		err := readOrZeros(o.file.f, old, c.start+pos)
+		r.hasChangedBytes = r.hasChangedBytes || err != nil || !bytes.Equal(old, piece)
+		if vfs.IsUnreadable(err) {
+			return errNeedsNewFile
 		}
-		err := r.whileUnchanged(func() error {
+		err = r.whileUnchanged(func() error {
 			_, err := o.file.f.WriteAt(piece, c.start+pos)
 			return err
 		})
-		if err != nil {
+		if errors.Is(err, syscall.EIO) {
+			return errNeedsNewFile // the pages have left the cache since the read; a disk that fails as a whole fails that file too
+		} else if err != nil {
 			return err
 		}
 	}
@@ -118,15 +128,7 @@ func (r *replacement) addEpochs() error {
 // rewriteSegments replaces each segment that overlaps the copy with a new one. The old segments stay until all new ones are synced.
 func (r *replacement) rewriteSegments() error {
 	l := r.log
-	err := r.whileUnchanged(func() error {
-		end := l.LogEndOffset()
-		if l.segments.Load().active().baseOffset < r.to {
-			_, err := l.rollLocked(l.Config(), end, end, l.manager.nowMs())
-			return err
-		}
-		return nil
-	})
-	if err != nil {
+	if err := r.rollIfActive(r.to); err != nil {
 		return err
 	}
 	cuts, err := r.findCuts()
@@ -161,6 +163,19 @@ func (r *replacement) rewriteSegments() error {
 		return err
 	}
 	return r.addEpochs()
+}
+
+// rollIfActive rolls the active segment if it begins below offset.
+func (r *replacement) rollIfActive(offset int64) error {
+	l := r.log
+	return r.whileUnchanged(func() error {
+		end := l.LogEndOffset()
+		if l.segments.Load().active().baseOffset < offset {
+			_, err := l.rollLocked(l.Config(), end, end, l.manager.nowMs())
+			return err
+		}
+		return nil
+	})
 }
 
 // segmentRewrite writes the segments that hold a replacement, in files that end in .cleaned.

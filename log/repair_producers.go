@@ -13,7 +13,7 @@ import (
 // The transaction indexes, the producer snapshots and the producer state are derived from the batches. If a start or a truncation has
 // derived them while batches were damaged, they can lack a sequence number or an abort, or keep a transaction open for ever. So after a
 // repair, the log is replayed from the last snapshot before the repaired range, and all that differs is corrected. The replay ends at the
-// first later snapshot that is right, which is usually at the end of the same segment.
+// first later snapshot that is right, which is usually at the end of the same segment, but not before the copy's transactions have ended.
 
 // producerReplay is such a replay.
 type producerReplay struct {
@@ -21,13 +21,17 @@ type producerReplay struct {
 	state   *producer.StateManager
 	offset  int64        // the replay has reached it
 	aborted []AbortedTxn // found since the last correction
-	// isPartial says that the replay has passed other damage or an accepted loss, and has begun again with an empty state. It may then add
-	// aborted transactions that the indexes lack, but knows too little to change anything else.
+	// isPartial says that the replay has passed other damage or an accepted loss. It may then add aborted transactions that the indexes
+	// lack, but knows too little to change anything else.
 	isPartial bool
-	// openAtDamage is the first offset of the oldest transaction that was open when the replay reached other damage, or math.MaxInt64.
+	// undecided has the producers of the transactions with a batch in the copy, until the replay reaches their markers. The batch may be one
+	// that compaction had removed here, and then the entry of its abort is gone too. No snapshot shows that, because it has the transaction
+	// open in either case. If the replay ended before the marker, consumers would take the aborted records for committed ones.
+	undecided map[int64]bool
+	// openAtDamage is the first offset of the oldest of those transactions when the replay reached other damage, or math.MaxInt64.
 	openAtDamage int64
-	isComplete   bool // the replay knows of all batches that the log has ever had
-	isBlocked    bool // the replay has passed other damage
+	isComplete   bool  // the replay knows of all batches that the log has ever had
+	firstDamage  int64 // the offset of the first other damage that the replay has passed, or math.MaxInt64
 }
 
 // AppendAbortedTxn implements [AbortedTxnAppender].
@@ -43,7 +47,7 @@ func (l *Log) newProducerState() *producer.StateManager {
 // beginReplay loads the last readable snapshot at or below the replacement.
 func (r *replacement) beginReplay() (*producerReplay, error) {
 	l := r.log
-	p := &producerReplay{replacement: r, state: l.newProducerState(), openAtDamage: math.MaxInt64}
+	p := &producerReplay{replacement: r, state: l.newProducerState(), undecided: map[int64]bool{}, openAtDamage: math.MaxInt64, firstDamage: math.MaxInt64}
 	if err := p.state.ListSnapshots(); err != nil {
 		return nil, err
 	}
@@ -64,8 +68,8 @@ func (r *replacement) beginReplay() (*producerReplay, error) {
 	return p, nil
 }
 
-// firstTxnWithoutMarker returns the first offset of the oldest transaction that is open where the copy begins, and that no marker in the
-// copy ends. If there is none, it returns r.from.
+// firstTxnWithoutMarker returns the first offset of the oldest transaction that is open where the copy begins, and whose marker the copy
+// lacks. If there is none, it returns r.from. If earlier damage hides which transactions are open, it returns the offset of that damage.
 func (r *replacement) firstTxnWithoutMarker() (int64, error) {
 	p, err := r.beginReplay()
 	for err == nil && p.offset < r.from {
@@ -74,16 +78,22 @@ func (r *replacement) firstTxnWithoutMarker() (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if p.isBlocked {
-		return 0, errors.New("earlier damage in the same segment has to be repaired first")
+	if p.firstDamage < r.from {
+		return p.firstDamage, nil
 	}
+	segments := *r.log.segments.Load()
+	aborted, err := r.log.collectAborted(segments[max(0, segments.floor(r.from)):], r.from, r.from+1)
 	first := r.from
 	for _, each := range p.state.ActiveProducers() {
-		if each.TxnStartOffset >= 0 && !r.hasMarkerOf[each.ProducerID] {
+		// The producer's first marker in the copy may be that of its next transaction, with another outcome.
+		marker, hasMarker := r.firstMarkers[each.ProducerID]
+		abortedAt := abortOffsetOf(aborted, each.ProducerID, r.from-1)
+		isItsOwn := hasMarker && (marker.offset == abortedAt || (abortedAt < 0 && !marker.isAbort) || r.firstGap.From > marker.offset)
+		if each.TxnStartOffset >= 0 && !isItsOwn && abortedAt < r.to {
 			first = min(first, each.TxnStartOffset)
 		}
 	}
-	return first, nil
+	return first, err
 }
 
 // correctProducers runs the replay after the copy has become a part of the log. isDoubted says that the producer state may lack batches. It
@@ -141,8 +151,9 @@ func (p *producerReplay) correctLocked(s *segment, from int64, isAtEnd, isDoubte
 		return false, err
 	}
 	isAtEnd = p.offset >= l.LogEndOffset()
+	hasPassedCopy := p.offset >= p.to && (!isDoubted || len(p.undecided) == 0)
 	if p.isPartial {
-		return isAtEnd || p.offset >= p.to, nil
+		return isAtEnd || hasPassedCopy, nil
 	}
 	now, isRight := l.manager.nowMs(), false
 	p.state.SetEndOffset(p.offset)
@@ -162,7 +173,7 @@ func (p *producerReplay) correctLocked(s *segment, from int64, isAtEnd, isDoubte
 		isNearEnd := segments[max(0, segments.floor(p.offset)):].size() <= recallSizeAfterCrash
 		unreplayed := l.unreplayed.Load()
 		wasPassed := unreplayed != nil && unreplayed.From < p.to && p.from < unreplayed.To
-		return isRight && p.offset >= p.to && !isNearEnd && !wasPassed, err
+		return isRight && hasPassedCopy && !isNearEnd && !wasPassed, err
 	}
 	if isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {
 		p.state.SetSnapshots(live.Snapshots())
@@ -223,6 +234,11 @@ func (p *producerReplay) replaySegment(end int64) (*segment, error) {
 				return nil, err
 			}
 			_ = p.state.Commit(p.offset, p) // only the appender could fail
+			if full.IsControl() {
+				delete(p.undecided, full.ProducerID)
+			} else if full.IsTransactional() && p.from <= h.lastOffset && h.baseOffset < p.to {
+				p.undecided[full.ProducerID] = true
+			}
 			p.state.OnHighWatermark(l.HighWatermark())
 			p.state.NoteHistory(p.offset, history)
 		}
@@ -250,14 +266,23 @@ func (p *producerReplay) skipTo(s *segment, next, following int64, hasBadBytes b
 	if !hasBadBytes && slices.Equal(gaps, l.withoutHoles(gaps)) {
 		return nil
 	}
-	if slices.ContainsFunc(l.Damage(), func(d Damage) bool { return d.From < gap.To && d.To > gap.From }) {
-		p.isBlocked = true
-		if first := p.state.FirstOpenTransaction(); first >= 0 && gap.To > p.from {
-			p.openAtDamage = min(p.openAtDamage, first)
+	p.isPartial = true
+	damage := l.Damage()
+	i := slices.IndexFunc(damage, func(d Damage) bool { return d.From < gap.To && d.To > gap.From })
+	if i < 0 && len(p.undecided) > 0 {
+		return nil // an accepted loss has a new marker for each transaction that has ended in it, so the open ones go on
+	}
+	if i >= 0 {
+		p.firstDamage = min(p.firstDamage, damage[i].From)
+		for _, each := range p.state.ActiveProducers() {
+			if p.undecided[each.ProducerID] && each.TxnStartOffset >= 0 {
+				p.openAtDamage = min(p.openAtDamage, each.TxnStartOffset)
+			}
 		}
 	}
+	clear(p.undecided)
 	snapshots := p.state.Snapshots()
-	p.state, p.isPartial = l.newProducerState(), true
+	p.state = l.newProducerState()
 	p.state.SetSnapshots(snapshots)
 	return nil
 }
@@ -290,7 +315,8 @@ func (p *producerReplay) correctTxnIndexLocked(s *segment, from int64) error {
 		}
 		entries = append(entries, t)
 	}
-	slices.SortStableFunc(entries, byMarker)
+	// If both have a marker, the entry that begins earlier counts. The other one was made without some batches of the transaction.
+	slices.SortStableFunc(entries, func(a, b AbortedTxn) int { return cmp.Or(byMarker(a, b), cmp.Compare(a.FirstOffset, b.FirstOffset)) })
 	entries = slices.CompactFunc(entries, func(a, b AbortedTxn) bool { return byMarker(a, b) == 0 })
 	if slices.Equal(entries, listed) {
 		return nil

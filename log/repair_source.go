@@ -24,6 +24,8 @@ type Copy struct {
 	LastEpoch     int32
 	HighWatermark int64
 	Bounds        CompactionBounds
+	// MayHideLoss says that the replica does not check its files for losses, so that a missing segment looks like a gap.
+	MayHideLoss bool
 }
 
 // ReadCopy reads about maxBytes of the wanted offsets for the repair of another replica. The batches may be encrypted or uncommitted,
@@ -36,6 +38,9 @@ func (l *Log) ReadCopy(wanted OffsetRange, maxBytes int) (Copy, error) {
 		}
 		end := l.LogEndOffset()
 		c := Copy{Has: OffsetRange{max(wanted.From, l.LocalStartOffset()), min(wanted.To, end)}, HighWatermark: l.HighWatermark()}
+		if wanted.From >= end && l.isOnlyInStaleLog(wanted) {
+			return Copy{}, errOnlyInStaleLog
+		}
 		runs := l.withoutHoles([]OffsetRange{c.Has})
 		if len(runs) == 0 || runs[0].From >= runs[0].To {
 			return Copy{}, nil
@@ -70,6 +75,16 @@ func (l *Log) ReadCopy(wanted OffsetRange, maxBytes int) (Copy, error) {
 		}
 		return c, nil
 	}
+}
+
+var errOnlyInStaleLog = errors.New("it is being copied again, and only its old log has these offsets")
+
+// isOnlyInStaleLog reports whether some offsets, which the log lacks, are in the old log of a replica that is being copied again. That
+// log is not open. But if the replica denied having them, an operator could give up their last copy.
+func (l *Log) isOnlyInStaleLog(lacked OffsetRange) bool {
+	return slices.ContainsFunc(l.manager.StaleLogsOf(l), func(s StaleLog) bool {
+		return !s.IsReplaced() && max(s.start, lacked.From) < min(s.highWatermark, lacked.To)
+	})
 }
 
 // holes returns the ranges that are damaged or given up, in the order of their offsets.
@@ -107,7 +122,7 @@ func batchesBelow(batches []byte, offset int64) []byte {
 // CopyOfFetch returns the Copy for the response to a Fetch from wanted.From. It is for a replica that has no [Log.ReadCopy], such as
 // one of Apache Kafka. Such a replica sends only committed records, and does not say what its compaction has removed.
 func CopyOfFetch(wanted OffsetRange, batches []byte, highWatermark int64) Copy {
-	c := Copy{HighWatermark: highWatermark, Bounds: CompactionBounds{RemovedBelow: highWatermark}}
+	c := Copy{HighWatermark: highWatermark, Bounds: CompactionBounds{RemovedBelow: highWatermark}, MayHideLoss: true}
 	whole := int64(0)
 	for {
 		h, err := parseBatchHeader(batches[whole:], whole)

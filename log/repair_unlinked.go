@@ -1,12 +1,6 @@
 package log
 
-import (
-	"errors"
-	"io"
-	"os"
-
-	"github.com/barnabas-broker/barnabas/log/internal/vfs"
-)
+import "errors"
 
 // replaceRemovedSegment is [Log.acquireSegment] for a segment whose file was removed while it was closed. It puts an empty file in its
 // place, and notes its offsets as damaged. The log would otherwise go offline, and get no repair. cause is the error of opening the file.
@@ -42,13 +36,8 @@ func (l *Log) restoreIfUnlinked(s *segment) error {
 	}
 	defer o.file.release()
 	temporary := path + ".tmp"
-	f, err := l.fs().OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err != nil {
-		return err
-	}
 	defer removeIfExists(l.fs(), temporary) //nolint:errcheck // the next start removes it
-	_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(o.file.f, 0, s.size.Load()))
-	if err := errors.Join(err, vfs.SyncFile(f), f.Close()); err != nil {
+	if err := l.salvaged(o).copyTo(temporary, s.size.Load()); err != nil {
 		return err
 	}
 	l.mu.Lock()

@@ -98,7 +98,8 @@ func (m *Manager) runRepairs(ctx context.Context) {
 	defer sources.close()
 	for t := q.take(); t != nil && ctx.Err() == nil; t = q.take() {
 		p := t.partition
-		hasProgressed := m.repairPartition(ctx, sources, p, t.failures >= patientFrom && t.failures%2 == 1)
+		hasProgressed := m.repairPartition(ctx, sources, p,
+			attempt{isPatient: t.failures >= patientFrom && t.failures%2 == 1, mayUseLastResort: t.failures >= patientFrom})
 		l := p.log.Load()
 		isOver := l == nil || len(l.Damage()) == 0 || m.Get(p.Topic, p.Partition) != p
 		if isOver {

@@ -52,6 +52,9 @@ func (m *Manager) ReadCopy(r metadata.CopyRequest) (metadata.ReplicaCopy, error)
 	}, nil
 }
 
+// objectStore stands for the object store where a repair names its source by the id of a broker.
+const objectStore = -1
+
 // repairSources holds the connections of one goroutine that repairs logs.
 type repairSources struct {
 	manager     *Manager
@@ -59,7 +62,10 @@ type repairSources struct {
 }
 
 // sourceError says that a source has given no usable response. It may still have a good copy.
-type sourceError struct{ err error }
+type sourceError struct {
+	source int32
+	err    error
+}
 
 func (e *sourceError) Error() string { return e.err.Error() }
 
@@ -77,8 +83,9 @@ var errSourceDown = errors.New("it is down, or has not responded a moment ago")
 func (s *repairSources) reader(ctx context.Context, p *Partition, broker int32, isPatient bool) log.CopyReader {
 	m := s.manager
 	return func(wanted log.OffsetRange) (log.Copy, error) {
-		if m.repairs.silent.has(broker, m.opts.Now()) {
-			return log.Copy{}, &sourceError{errSourceDown}
+		// The store is asked each time. It responds at once for a partition that it does not have, which must not wait for it.
+		if broker != objectStore && m.repairs.silent.has(broker, m.opts.Now()) {
+			return log.Copy{}, &sourceError{broker, errSourceDown}
 		}
 		bounded, cancel := context.WithTimeout(ctx, repairTimeout)
 		defer cancel()
@@ -88,18 +95,27 @@ func (s *repairSources) reader(ctx context.Context, p *Partition, broker int32, 
 		isPatient = true
 		c, err := s.read(bounded, p, broker, wanted)
 		if err == nil {
-			p.Traffic.ReplicationBytesIn.Add(int64(len(c.Batches)))
+			if broker != objectStore {
+				p.Traffic.ReplicationBytesIn.Add(int64(len(c.Batches)))
+			}
 			return c, nil
 		}
 		if _, isRejected := errors.AsType[protocol.ErrorCode](err); !isRejected {
 			s.disconnect(broker)
 			m.repairs.silent.add(broker, m.opts.Now().Add(silentPause))
 		}
-		return c, &sourceError{err}
+		return c, &sourceError{broker, err}
 	}
 }
 
 func (s *repairSources) read(ctx context.Context, p *Partition, broker int32, wanted log.OffsetRange) (log.Copy, error) {
+	if broker == objectStore {
+		l, err := p.Log()
+		if err != nil {
+			return log.Copy{}, err
+		}
+		return l.ReadRemoteCopy(ctx, wanted)
+	}
 	conn := s.connections[broker]
 	if conn == nil {
 		connecting, cancel := context.WithTimeout(ctx, repairTimeout)

@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"slices"
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/log"
@@ -14,25 +13,28 @@ type RepairState int8
 const (
 	// Repairing means that the other replicas are being asked for the range, or that it is being copied.
 	Repairing RepairState = iota
-	// WaitingForReplicas means that no replica that has responded has a good copy, and that [Repair.WaitingFor] have not responded.
+	// WaitingForReplicas means that no source that has responded has a good copy, and that others have not responded.
 	WaitingForReplicas
-	// NoGoodCopy means that all other replicas have responded, and that none has a good copy. They are still asked from time to time.
+	// NoGoodCopy means that all sources have responded, and that none has a good copy. They are still asked from time to time.
 	NoGoodCopy
+	// Blocked means that a source has the records, but that its copy cannot be used yet. Usually other damage has to end first.
+	Blocked
 )
 
 // Repair is a damaged range of a replica on this broker, with the state of its repair.
 type Repair struct {
 	log.Damage
-	State      RepairState
-	WaitingFor []int32 // the brokers that are down or do not respond, if the state is WaitingForReplicas
-	Problem    string  // why the last attempt has failed, for people; empty before the first attempt has ended
+	State         RepairState
+	WaitingFor    []int32 // the brokers that are down or do not respond, if the state is WaitingForReplicas
+	WaitsForStore bool    // the object store cannot be read, in the same state
+	Problem       string  // why the last attempt has failed, for people; empty before the first attempt has ended
 }
 
 // Repairs returns the damage of all replicas on this broker, sorted by partition and offset. It does no I/O.
 func (m *Manager) Repairs() []Repair {
 	var repairs []Repair
 	for _, d := range m.opts.Logs.Damage() {
-		repairs = append(repairs, m.repairStates.of(d))
+		repairs = append(repairs, m.repairStates.of(d)...)
 	}
 	return repairs
 }
@@ -40,7 +42,7 @@ func (m *Manager) Repairs() []Repair {
 // RepairsOf is [Manager.Repairs] for one log.
 func (m *Manager) RepairsOf(l *log.Log) (repairs []Repair) {
 	for _, d := range l.Damage() {
-		repairs = append(repairs, m.repairStates.of(d))
+		repairs = append(repairs, m.repairStates.of(d)...)
 	}
 	return repairs
 }
@@ -64,15 +66,21 @@ func (s *repairStates) set(tp protocol.TopicPartition, failed []Repair) {
 	}
 }
 
-func (s *repairStates) of(d log.Damage) Repair {
+// of returns the parts of d with their states. A part for which no attempt has ended is being repaired.
+func (s *repairStates) of(d log.Damage) (parts []Repair) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	failed := s.byPartition[d.Partition]
-	i := slices.IndexFunc(failed, func(r Repair) bool { return r.From <= d.From && d.To <= r.To })
-	if i < 0 {
-		return Repair{Damage: d}
+	addUpTo := func(end int64, state Repair) {
+		if end = min(end, d.To); d.From < end {
+			state.Damage = d
+			state.To, d.From = end, end
+			parts = append(parts, state)
+		}
 	}
-	r := failed[i]
-	r.Damage = d
-	return r
+	for _, failed := range s.byPartition[d.Partition] {
+		addUpTo(failed.From, Repair{})
+		addUpTo(failed.To, failed)
+	}
+	addUpTo(d.To, Repair{})
+	return parts
 }

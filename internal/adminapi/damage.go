@@ -9,8 +9,9 @@ import (
 // The values of Damage.State.
 const (
 	DamageIsRepairing = "repairing"
-	DamageIsWaiting   = "waiting" // a replica that has not responded may have a good copy
-	DamageIsLost      = "lost"    // all other replicas have responded, and none has a good copy
+	DamageIsWaiting   = "waiting" // a replica or an object store that has not responded may have a good copy
+	DamageIsLost      = "lost"    // all of them have responded, and none has a good copy
+	DamageIsBlocked   = "blocked" // one has the records, but its copy cannot be used yet; usually other damage has to end first
 )
 
 // DamagedPartition names a partition. The id tells it from a later topic of the same name, and is empty for a topic without one.
@@ -27,7 +28,7 @@ type Damage struct {
 	DamagedPartition
 	metadata.OffsetRange
 	State      string  `json:"state"`
-	WaitingFor []int32 `json:"waitingFor,omitempty"` // brokers, in the state DamageIsWaiting
+	WaitingFor []int32 `json:"waitingFor,omitempty"` // brokers, in the state DamageIsWaiting; none if only the object store is missing
 	Problem    string  `json:"problem,omitempty"`    // why the last attempt to repair it has failed
 }
 

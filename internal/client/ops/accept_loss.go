@@ -22,7 +22,7 @@ type LossPlan struct {
 	Obstacles []string `json:"obstacles"`
 }
 
-// PlannedLoss is a range of offsets that no replica has.
+// PlannedLoss is a range of offsets that neither a replica nor the object store has.
 type PlannedLoss struct {
 	adminapi.Loss
 	Brokers  []int32 `json:"brokers"` // whose replicas stop there
@@ -56,7 +56,8 @@ func (c *Cluster) PlanLoss(ctx context.Context, partitions kadm.TopicsSet) (*Los
 	for _, id := range down {
 		plan.Obstacles = append(plan.Obstacles, fmt.Sprintf("broker %d is down, and its replicas may have good copies, or damage of their own", id))
 	}
-	damage, err := c.listDamage(ctx, Without(brokers, down), partitions)
+	live := Without(brokers, down)
+	damage, err := c.listDamage(ctx, live, partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -66,9 +67,7 @@ func (c *Cluster) PlanLoss(ctx context.Context, partitions kadm.TopicsSet) (*Los
 	}
 	isInspected := map[replica]bool{}
 	for _, d := range damage {
-		if d.State != adminapi.DamageIsLost {
-			plan.Obstacles = append(plan.Obstacles, d.describeRepair())
-		} else if r := (replica{d.DamagedPartition, d.broker}); !isInspected[r] {
+		if r := (replica{d.DamagedPartition, d.broker}); d.State == adminapi.DamageIsLost && !isInspected[r] {
 			isInspected[r] = true
 			losses, err := adminapi.InspectLoss.Call(ctx, c.brokerWithID(d.broker), d.DamagedPartition)
 			if err != nil {
@@ -80,15 +79,40 @@ func (c *Cluster) PlanLoss(ctx context.Context, partitions kadm.TopicsSet) (*Los
 		}
 	}
 	plan.Losses = mergeLosses(plan.Losses)
+	// An inspection makes the broker ask its sources again, so the states may have changed.
+	if len(isInspected) > 0 {
+		if damage, err = c.listDamage(ctx, live, partitions); err != nil {
+			return nil, err
+		}
+	}
+	plan.Obstacles = append(plan.Obstacles, findObstacles(damage, plan.Losses)...)
 	return plan, nil
+}
+
+// findObstacles describes the damage that may still be repaired. A blocked repair is no obstacle to the losses of its partition, because
+// it may be waiting until they are given up.
+func findObstacles(damage []replicaDamage, losses []PlannedLoss) (obstacles []string) {
+	for _, d := range damage {
+		isOfPartition := func(l PlannedLoss) bool { return l.DamagedPartition == d.DamagedPartition }
+		overlaps := func(l PlannedLoss) bool { return isOfPartition(l) && l.From < d.To && d.From < l.To }
+		mayWaitForLoss := d.State == adminapi.DamageIsBlocked && slices.ContainsFunc(losses, isOfPartition) && !slices.ContainsFunc(losses, overlaps)
+		if d.State != adminapi.DamageIsLost && !mayWaitForLoss {
+			obstacles = append(obstacles, d.describeRepair())
+		}
+	}
+	return obstacles
 }
 
 func (d replicaDamage) describeRepair() string {
 	text := fmt.Sprintf("offsets %d to %d of %s-%d on broker %d ", d.From, d.To-1, d.Topic, d.Partition, d.broker)
-	if d.State == adminapi.DamageIsWaiting {
+	switch {
+	case d.State == adminapi.DamageIsWaiting && len(d.WaitingFor) > 0:
 		return text + "are not known to be lost: " + incident.NameBrokers(d.WaitingFor) + " may have them"
-	}
-	if d.Problem != "" {
+	case d.State == adminapi.DamageIsWaiting:
+		return text + "are not known to be lost: the object store may have them, but cannot be read: " + d.Problem
+	case d.State == adminapi.DamageIsBlocked:
+		return text + "are not lost, but their copy cannot be used yet: " + d.Problem
+	case d.Problem != "":
 		return text + "are being repaired, but the last attempt has failed: " + d.Problem
 	}
 	return text + "are being repaired"

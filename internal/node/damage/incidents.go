@@ -68,7 +68,16 @@ func describeState(r replication.Repair) string {
 	state := "the repair is under way"
 	switch r.State {
 	case replication.WaitingForReplicas:
-		state = "the repair waits for " + incident.NameBrokers(r.WaitingFor)
+		var sources []string
+		if len(r.WaitingFor) > 0 {
+			sources = append(sources, incident.NameBrokers(r.WaitingFor))
+		}
+		if r.WaitsForStore {
+			sources = append(sources, "the object store")
+		}
+		state = "the repair waits for " + strings.Join(sources, " and ")
+	case replication.Blocked:
+		state = "there is a copy, which cannot be used yet"
 	case replication.NoGoodCopy:
 		state = "no good copy"
 	}

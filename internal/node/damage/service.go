@@ -53,6 +53,7 @@ var stateNames = map[replication.RepairState]string{
 	replication.Repairing:          adminapi.DamageIsRepairing,
 	replication.WaitingForReplicas: adminapi.DamageIsWaiting,
 	replication.NoGoodCopy:         adminapi.DamageIsLost,
+	replication.Blocked:            adminapi.DamageIsBlocked,
 }
 
 // joinAdjacent joins adjacent ranges in one state. Each replica has found its damage in other pieces, and a tool must see that they
@@ -95,11 +96,12 @@ func (s *Service) logOf(name adminapi.DamagedPartition) (*log.Log, error) {
 	return l, nil
 }
 
-func (s *Service) inspect(_ context.Context, _ adminapi.Filter, name adminapi.DamagedPartition) (losses []adminapi.Loss, _ error) {
+func (s *Service) inspect(ctx context.Context, _ adminapi.Filter, name adminapi.DamagedPartition) (losses []adminapi.Loss, _ error) {
 	l, err := s.logOf(name)
 	if err != nil {
 		return nil, err
 	}
+	s.Replicas.RetryRepairs(ctx, l)
 	var lost []log.OffsetRange
 	for _, r := range joinAdjacent(s.Replicas.RepairsOf(l)) {
 		if r.State == replication.NoGoodCopy {
@@ -125,7 +127,7 @@ func (s *Service) inspect(_ context.Context, _ adminapi.Filter, name adminapi.Da
 	return losses, nil
 }
 
-var errNotLost = protocol.Errorf(protocol.ErrInvalidRequest, "these offsets are not known to be lost: another replica may have them")
+var errNotLost = protocol.Errorf(protocol.ErrInvalidRequest, "these offsets are not known to be lost: another replica or the object store may have them")
 
 // A request waits for a repair of its offsets that is under way, at most repairChecks times for repairPause.
 const (
@@ -133,8 +135,8 @@ const (
 	repairPause  = 100 * time.Millisecond
 )
 
-// accept gives up what is still damaged among the offsets of a request. It does not trust the tool's plan: this broker's own repair
-// must have found no good copy.
+// accept gives up what is still damaged among the offsets of a request. It does not trust the tool's plan: this broker asks all
+// sources again, and each must respond that it has no good copy.
 //
 // The tool calls one replica after the other. As soon as the first has written its markers, the repair here can copy them. So some
 // or all of the offsets may be intact again, or that copy may be under way. Neither is an error.
@@ -147,12 +149,16 @@ func (s *Service) accept(ctx context.Context, _ adminapi.Filter, loss adminapi.L
 	if err != nil {
 		return none, err
 	}
+	s.Replicas.RetryRepairs(ctx, l)
 	for checks := 0; checks < repairChecks && ctx.Err() == nil; {
 		left := slices.DeleteFunc(joinAdjacent(s.Replicas.RepairsOf(l)), func(r replication.Repair) bool { return r.To <= loss.From || loss.To <= r.From })
 		if len(left) == 0 {
 			return none, nil
 		}
-		if slices.ContainsFunc(left, func(r replication.Repair) bool { return r.State == replication.WaitingForReplicas }) {
+		mayHaveCopy := func(r replication.Repair) bool {
+			return r.State == replication.WaitingForReplicas || r.State == replication.Blocked
+		}
+		if slices.ContainsFunc(left, mayHaveCopy) {
 			break
 		}
 		err := log.ErrRepairOutdated
