@@ -36,6 +36,10 @@ type shape struct {
 	HasBlackouts bool
 	// HasDamage makes damage to logs the main fault, in a short history.
 	HasDamage bool
+	// These apply to a history with damage and compaction; see workload_copies.go.
+	FastCleaner      int // an index of the brokers, modulo their number
+	SlowCleanerPause time.Duration
+	HasArchive       bool
 }
 
 func oneOf[T any](choices ...T) T { return choices[rand.N(len(choices))] }
@@ -83,11 +87,14 @@ func chooseShape() shape {
 	if s.DeposesLeaders {
 		s.East, s.Replicas, s.MinISR = oneOf(three, layout{4, 1, 3}, layout{4, 1, 3}, layout{6, 3, 3}), 3, oneOf(1, 2)
 	}
+	s.FastCleaner, s.SlowCleanerPause, s.HasArchive = rand.N(12), oneOf(8*time.Second, 20*time.Second, time.Minute), oneIn(2)
 	s.MemoryMiB = oneOf[int64](32, 64, 256, 4096)
 	return s
 }
 
 func (s *shape) has(workload string) bool { return slices.Contains(s.Workloads, workload) }
+
+func (s *shape) aimsAtCopies() bool { return s.HasDamage && s.has("compaction") }
 
 // isDurable reports whether barnabas.durable has its default, with which nothing that a client has learned is lost in a power cut.
 func (s *shape) isDurable() bool { return s.Durable == "" }
@@ -156,6 +163,9 @@ func (m *machine) settings() []string {
 		set("log.index.interval.bytes", 300)
 		set("log.roll.ms", 8000)
 	}
+	if w.aimsAtCopies() {
+		set("log.cleaner.backoff.ms", m.cleanerPause().Milliseconds())
+	}
 	if w.Racks {
 		set("broker.rack", m.rack())
 		set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
@@ -174,7 +184,7 @@ func (m *machine) settings() []string {
 		set("sasl.enabled.mechanisms", "SCRAM-SHA-256")
 		set("listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config", "org.apache.kafka.common.security.scram.ScramLoginModule required;")
 	}
-	if (w.has("tiering") || w.has("accepted-loss")) && s.name == "east" {
+	if (w.has("tiering") || w.has("accepted-loss") || (w.aimsAtCopies() && w.HasArchive)) && s.name == "east" {
 		all = append(all, strings.Fields(tieringSettings)...)
 	}
 	return all

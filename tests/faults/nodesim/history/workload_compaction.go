@@ -5,12 +5,21 @@ package history
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // runCompaction: a table that is built from any replica has the last committed value of each key, and no deleted key.
 func runCompaction(w *world) {
+	var others sync.WaitGroup
+	defer others.Wait()
+	if w.aimsAtCopies() {
+		others.Go(func() { runLedger(w) })
+		if w.HasArchive {
+			others.Go(func() { runArchive(w) })
+		}
+	}
 	t := w.east.createTopic("table", "cleanup.policy=compact", "segment.ms=4000", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=2000")
 	wr := t.startWriter(writer{isTransactional: oneIn(2), options: []kgo.Opt{t.forgetsBatches()}, prepare: func(next *write) {
 		next.key = fmt.Append(nil, "key-", next.id/12+rand.N(4)) // old keys are not written again, so their errors stay
