@@ -76,8 +76,8 @@ func (w *Watch) checkSavedTails() (found []incident.Incident) {
 	}
 	for _, dir := range slices.Sorted(maps.Keys(counts)) {
 		found = append(found, incident.Incident{Kind: incident.KindSaved, Key: dir,
-			Headline: fmt.Sprintf("Records that may have been acknowledged were given up because a new leader or the object store lacked them. They are saved in %s named %s",
-				incident.Count(counts[dir], "directory", "directories"), filepath.Join(dir, "*.saved*-stray")),
+			Headline: fmt.Sprintf("Records that may have been acknowledged were given up because a new leader or the object store lacked them. "+
+				"They are saved in %s named %s", incident.Count(counts[dir], "directory", "directories"), filepath.Join(dir, "*.saved*-stray")),
 			Advice: "`barnabas kafka-dump-log.sh --print-data-log --files FILE` shows the records; delete the directories when they are no longer needed"})
 	}
 	return found

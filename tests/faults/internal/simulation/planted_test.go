@@ -26,7 +26,7 @@ var plantedBugs = []plantedBug{
 	{"does not report to followers where their logs diverge", "replication/partition.go", "	if lastFetchedEpoch < 0 {", "	if lastFetchedEpoch < 0 || BUG {"},
 	{"truncates to the high watermark", "replication/partition_role.go", "		_, err = beginLogEpoch(l, role, false)\n",
 		"		_, err = beginLogEpoch(l, role, false)\n		if BUG {\n			l.TruncateTo(l.HighWatermark(), role.LeaderEpoch)\n		}\n"},
-	{"commits with too few replicas in sync", "replication/leader.go", "	if len(l.isr) < l.minInSync {", "	if len(l.isr) < l.minInSync && !BUG {"},
+	{"commits with too few replicas in sync", "replication/leader.go", "	if len(l.isr) < l.minInSync ||", "	if len(l.isr) < l.minInSync && !BUG ||"},
 	{"two leaders in one epoch", "replication/command.go", "case p.Leader == brokerID:", "case p.Leader == brokerID, BUG && p.Replicas[0] == brokerID:"},
 	{"does not ask again for an ISR", "replication/isr_updates.go", "if _, newer := u.pending[p]; !newer {", "if _, newer := u.pending[p]; !newer && !BUG {"},
 	{"acknowledges records to the leader that are not synced",
