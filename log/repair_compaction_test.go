@@ -185,14 +185,14 @@ func TestLastResortDoesNotGuessTheOutcomeOfATransaction(t *testing.T) {
 	all := [][]byte{keyedAt(t, 0, 0, "x", "1"), transactionalBatch(t, 1, 7, 0), keyedAt(t, 2, 0, "y", "1"), keyedAt(t, 3, 0, "z", "1"),
 		inEpochZero(markerAt(4, 7, false)), transactionalBatch(t, 5, 7, 1), inEpochZero(markerAt(6, 7, true)), keyedAt(t, 7, 0, "w", "1")}
 	for _, isRemoved := range []bool{false, true} {
-		own := all
+		own, zeroed := withoutBatches(all, 0), int64(1) // the copy has more than the original bytes
 		if isRemoved {
-			own = withoutBatches(all, 1, 4)
+			own, zeroed = withoutBatches(all, 1, 4), 0
 		}
 		source, r := newRepairedReplica(t, true, all...), newRepairedReplica(t, true, own...)
 		r.setBounds(CompactionBounds{CleanBelow: 7, RemovedBelow: 7})
-		r.zero(2, OffsetRange{1, 3})
-		r.zero(0, OffsetRange{0, 1})
+		r.zero(2, OffsetRange{0, 3})
+		r.zero(zeroed, OffsetRange{0, 3})
 		source.zero(4, OffsetRange{4, 5})
 		err := r.RepairAsLastResort(OffsetRange{0, 3}, source.reader(), nil)
 		if noCopy, _ := errors.AsType[*NoCopyError](err); isRemoved && (noCopy == nil || !noCopy.HasRecords) {
