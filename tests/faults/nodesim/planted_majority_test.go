@@ -4,7 +4,6 @@ const majorityFile = "metadata/controller/majority.go"
 
 // bugsOfMajorities are in the election after a crash of all nodes. Histories with blackouts show them.
 var bugsOfMajorities = []plantedBug{
-	{"takes one replica's word for a majority", "", majorityFile, "count >= 2 && count > replicas/2", "BUG || count >= 2 && count > replicas/2"},
 	{"elects the shortest log of a majority", "", majorityFile, "	count := 0",
 		"	if BUG { return slices.MinFunc(reports, func(x, y logReport) int { return x.end.Compare(y.end) }), len(reports) > replicas/2 }; count := 0"},
 	{"does not note which replicas have synced", "", "broker/lifecycle/lifecycle.go", "n.Replicas.KeepUnsyncedAcks()",

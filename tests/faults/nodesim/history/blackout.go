@@ -40,7 +40,7 @@ func (s *site) blackOut() {
 		}
 		return
 	}
-	if s.world.HasBlackouts && oneIn(3) && s.blackOutWithAbsence() {
+	if s.world.HasBlackouts && oneIn(2) && s.blackOutWithAbsence() {
 		return
 	}
 	oneOf(func() {}, s.awaitWriteOrSync, s.awaitWriteOrSync, s.stallDisks, s.stallDisks, s.stallDisks, s.killBeforeSyncs)()
