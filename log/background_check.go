@@ -227,7 +227,7 @@ func (m *Manager) recheckDamage() {
 			continue
 		}
 		for _, d := range l.Damage() {
-			if l.isIntactAgain(d) && l.clearIntact(OffsetRange{d.From, d.To}) == nil {
+			if l.isIntactAgain(d) && l.releaseIntact(OffsetRange{d.From, d.To}) == nil {
 				m.opts.Logger.Info("damaged records are intact again", "partition", l.partition, "firstOffset", d.From, "lastOffset", d.To-1)
 			}
 		}

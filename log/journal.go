@@ -125,7 +125,7 @@ func (j *journal) writableFileLocked() (*journalFile, error) {
 			inUse++
 		}
 	}
-	// There is one file too many if voidLogRecords has found all files full. That file is only for such records.
+	// There is one file too many if anyWritableFileLocked has found all files full. That file takes no batches.
 	if j.closed || inUse > journalMaxFiles {
 		return nil, nil
 	}
@@ -135,6 +135,17 @@ func (j *journal) writableFileLocked() (*journalFile, error) {
 	j.markFullLocked(j.current)
 	if inUse == journalMaxFiles {
 		return nil, nil
+	}
+	return j.beginFileLocked()
+}
+
+// anyWritableFileLocked is like writableFileLocked, but ignores the limits on the journal's size.
+func (j *journal) anyWritableFileLocked() (*journalFile, error) {
+	switch {
+	case j.closed:
+		return nil, ErrClosed
+	case j.current != nil:
+		return j.current, nil
 	}
 	return j.beginFileLocked()
 }
@@ -233,15 +244,10 @@ func (j *journal) reserveVoidLocked(logs []*Log) (frame *journalFrame, err error
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	if j.closed {
-		return nil, ErrClosed
-	}
-	// A truncation cannot wait until a file has been emptied, because that needs the log's mu. So it ignores the limits on the journal's size.
-	f := j.current
-	if f == nil {
-		if f, err = j.beginFileLocked(); err != nil {
-			return nil, err
-		}
+	// A truncation cannot wait until a file has been emptied, because that needs the log's mu.
+	f, err := j.anyWritableFileLocked()
+	if err != nil {
+		return nil, err
 	}
 	buf := j.newFrameBuffer(int64(len(keys)) * journalRecordSize)
 	for _, key := range keys {

@@ -165,7 +165,7 @@ func (j *journal) emptyFullFiles() {
 			dropped = append(dropped, logs...)
 		}
 	}
-	j.renewSyncNotes(dropped) // only now, because the notes may fill a file, and would then be renewed for ever
+	j.renewSyncNotes(dropped) // if carryOverSyncNotes has failed
 }
 
 // nextToEmpty returns the oldest file that can be emptied, and marks it as full. If there is none, it ends the emptying and returns nil.
@@ -213,6 +213,12 @@ func (j *journal) emptyFile(f *journalFile) ([]*Log, error) {
 			defer j.mu.Unlock()
 			f.isDispensable = true
 			return nil, err
+		}
+	}
+	if !f.isOld {
+		// The file is emptied also after an error, because that may be what makes room. The notes then follow later.
+		if err := j.carryOverSyncNotes(logs); err != nil && !vfs.IsDiskFull(err) {
+			j.dir.warnRateLimited("write the journal", err)
 		}
 	}
 	return logs, j.freeFile(f)

@@ -13,7 +13,7 @@ import (
 // After a power cut, a start cuts a log at a bad batch that is not known to have been synced (load_damage.go). The recovery point can be
 // days behind, and the journal lacks the batches that a log has synced in its own files. One flipped bit would then cost all the acknowledged
 // records behind it. So the journal also gets a sync note: a record without batches, whose offset says how far the log's files are synced.
-// A log gets one after such a sync, and whenever the journal drops its last record.
+// A log gets one after such a sync, and before the journal drops its records.
 //
 // A note also has the leader epoch of the last synced batch. No checksum covers that field of a header, and the epoch file is written
 // lazily. A leader that believed a flipped epoch would make its followers truncate their good copies.
@@ -33,13 +33,7 @@ func (j *journal) noteOwnSync(l *Log) {
 
 // noteSyncs writes sync notes for logs in the background. The caller holds no log's mu.
 func (j *journal) noteSyncs(logs ...*Log) {
-	for _, l := range logs {
-		if note, ok := l.syncNote(); ok {
-			j.mu.Lock()
-			j.unwrittenNotes[l] = note
-			j.mu.Unlock()
-		}
-	}
+	j.queueSyncNotes(logs)
 	j.mu.Lock()
 	starts := !j.isNoting && len(j.unwrittenNotes) > 0
 	j.isNoting, j.isNoteDue = j.isNoting || starts, true
@@ -47,6 +41,28 @@ func (j *journal) noteSyncs(logs ...*Log) {
 	if starts {
 		j.dir.manager.goUnlessNoBackground(j.writeSyncNotes)
 	}
+}
+
+func (j *journal) queueSyncNotes(logs []*Log) {
+	for _, l := range logs {
+		if note, ok := l.syncNote(); ok {
+			j.mu.Lock()
+			j.unwrittenNotes[l] = note
+			j.mu.Unlock()
+		}
+	}
+}
+
+// carryOverSyncNotes writes notes for the logs of a full file, before that file is emptied. If they came afterwards, nothing would show in
+// between that these logs were ever synced, and a busy journal might not have room for them for a long time. So like a truncation, they
+// ignore the limits on the journal's size.
+func (j *journal) carryOverSyncNotes(logs []*Log) error {
+	j.queueSyncNotes(logs)
+	frame, err := j.reserve(func() (*journalFrame, error) { return j.reserveSyncNotesLocked(j.anyWritableFileLocked) })
+	if frame == nil {
+		return err
+	}
+	return j.commit(frame)
 }
 
 // syncNote is a note that has yet to be written.
@@ -79,7 +95,7 @@ func (l *Log) syncNote() (note syncNote, ok bool) {
 func (j *journal) writeSyncNotes() {
 	m := j.dir.manager
 	for isDone := false; !isDone; {
-		frame, err := j.reserve(j.reserveSyncNotesLocked)
+		frame, err := j.reserve(func() (*journalFrame, error) { return j.reserveSyncNotesLocked(j.writableFileLocked) })
 		if frame != nil {
 			err = j.commit(frame)
 		}
@@ -96,14 +112,14 @@ func (j *journal) writeSyncNotes() {
 	}
 }
 
-// reserveSyncNotesLocked returns a frame with the unwritten notes, or nil if there are none or the journal has no room.
-func (j *journal) reserveSyncNotesLocked() (*journalFrame, error) {
+// reserveSyncNotesLocked returns a frame with the unwritten notes, or nil if there are none or chooseFile finds no room.
+func (j *journal) reserveSyncNotesLocked(chooseFile func() (*journalFile, error)) (*journalFrame, error) {
 	j.isNoteDue = false
 	maps.DeleteFunc(j.unwrittenNotes, func(l *Log, note syncNote) bool { return note.isOutdated() || l.Err() != nil })
 	if len(j.unwrittenNotes) == 0 {
 		return nil, nil
 	}
-	f, err := j.writableFileLocked()
+	f, err := chooseFile()
 	if f == nil {
 		return nil, err
 	}

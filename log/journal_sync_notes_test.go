@@ -1,9 +1,11 @@
 package log
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
@@ -132,5 +134,35 @@ func TestStartOnAFullDiskForgetsNoSyncAndCanDeleteALog(t *testing.T) {
 		fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[90] ^= 1; return b })
 		m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" })
 		wantHoles(t, m.Get(logs[0].partition), 4)
+	}
+}
+
+// A log is idle, and another one keeps the journal turning. At no step may the disk lack the proof that the idle log was synced.
+func TestEmptyingOfAFileForgetsNoSync(t *testing.T) {
+	disk := crashfs.New(crashfs.PerDirectory)
+	var cuts []*crashfs.Disk
+	isIdle := false
+	fsys := crashfs.WithFaults(disk, func(op crashfs.Op) error {
+		if isIdle && op.Kind == crashfs.Write && strings.Contains(op.Path, JournalDirName) {
+			cuts = append(cuts, disk.Synced())
+		}
+		return nil
+	})
+	m, logs := openPartitions(t, fsys, 2, func(o *ManagerOptions) { o.journalFileSize, o.BootID, o.NodeID, o.NoBackground = 16<<10, "1", 1, true })
+	for range 4 {
+		appendDurably(t, logs[0])
+	}
+	appendDurably(t, logs[1])
+	isIdle = true
+	for range 20 {
+		appendDurably(t, logs[1])
+	}
+	kill(m)
+	for i, cut := range cuts {
+		faultyOn(cut).damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[90] ^= 1; return b })
+		m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = cut, "2" })
+		if end := m.Get(testPartition).LogEndOffset(); end != 4 {
+			t.Fatalf("after a power cut at write %d of %d, one flipped bit has cut the log at %d", i, len(cuts), end)
+		}
 	}
 }

@@ -22,9 +22,10 @@ import (
 func (r *logLoad) syncedEnd() int64 { return max(r.recoveryPoint, r.journalEnd) }
 
 // mayBeTorn reports whether a power cut, or a failed sync, explains a bad batch at offset even though intact batches follow it. It does not
-// if the batch was known to be damaged before.
+// if the batch was known to be damaged before, or if a file that may have shown its sync is lost.
 func (r *logLoad) mayBeTorn(offset int64) bool {
-	return (r.lostMemory || r.failed) && r.hasRecoveryPoint && offset >= r.syncedEnd() && r.log.damageErrorIn(offset, offset+1) == nil
+	knowsSyncs := r.hasRecoveryPoint && !r.log.location.Load().dir.journal.mayLackRecords
+	return (r.lostMemory || r.failed) && knowsSyncs && offset >= r.syncedEnd() && r.log.damageErrorIn(offset, offset+1) == nil
 }
 
 // expectedEnd returns the offset that the log is known to have reached, given its last segment s, whose intact batches end at the

@@ -97,8 +97,8 @@ func (r *logLoad) findLostSegments() error {
 	// The inventory lacks the segments of Apache Kafka, and those of the last pass of compaction before a crash. But the time index of a
 	// closed segment has an entry only if the segment has batches. Above the recovery point, a power cut can have taken the batches.
 	for i, s := range r.segments[:max(0, len(r.segments)-1)] {
-		wasSynced := r.clean || r.segments[i+1].baseOffset <= r.recoveryPoint
-		if s.size.Load() > 0 || !wasSynced {
+		mayBeSynced := r.clean || !r.hasRecoveryPoint || r.segments[i+1].baseOffset <= r.recoveryPoint
+		if s.size.Load() > 0 || !mayBeSynced {
 			continue
 		}
 		last, _, err := index.LastEntry(r.log.fs(), s.path(r.dir, timeIndexSuffix), index.TimeEntrySize)

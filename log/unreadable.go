@@ -75,11 +75,11 @@ func (l *Log) checkDiskIfUnreadable(cause error) error {
 // before it appends to that page, so an unreadable page fails each append although the disk works. In that case the result is the error of
 // the read, the batches in the page are noted as damaged, and the next append begins a new segment. Otherwise the result is nil.
 func (l *Log) checkEndReadableLocked(s *segment, f File) error {
-	size := s.size.Load()
-	if info, err := f.Stat(); err != nil || info.Size() != size || size == 0 {
+	info, err := f.Stat()
+	if err != nil || info.Size() > s.size.Load() || info.Size() == 0 {
 		return nil //nolint:nilerr // a part of the write may be in the file, so the caller handles a failed write
 	}
-	unreadable := vfs.CheckReadable(f, size-1)
+	unreadable := vfs.CheckReadable(f, info.Size()-1)
 	if unreadable == nil {
 		return nil
 	}

@@ -35,13 +35,14 @@ func testManager(t testing.TB, brokerID int32) *Manager {
 }
 
 // What a power cut has left of a topic's id can belong to a deleted topic of the same name. The leader has the records of a replica that
-// is not in sync, so it begins anew. One that is in sync may be the last.
+// is not in sync, so it begins anew, unless the checkpoint has its id. One that is in sync may be the last.
 func TestReplicaWithUnreadableTopicIDBeginsAnew(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		isr  []int32
-		want int64
-	}{{"not in sync", []int32{2, 3}, 0}, {"in sync", []int32{1}, 1}} {
+		name     string
+		isr      []int32
+		isListed bool
+		want     int64
+	}{{"not in sync", []int32{2, 3}, false, 0}, {"in sync", []int32{1}, false, 1}, {"not in sync, but listed", []int32{2, 3}, true, 1}} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
 			open := func() (*Manager, *log.Manager) {
@@ -57,6 +58,9 @@ func TestReplicaWithUnreadableTopicIDBeginsAnew(t *testing.T) {
 			logs.Close(t.Context())
 			if err := os.WriteFile(filepath.Join(dir, "t-0", log.PartitionMetadataName), []byte("version: 0\ntopic_id: AQAA"), 0o644); err != nil {
 				t.Fatal(err)
+			}
+			if !tt.isListed {
+				os.Remove(filepath.Join(dir, log.RecoveryPointCheckpointName))
 			}
 			m, logs = open()
 			defer logs.Close(t.Context())

@@ -91,10 +91,11 @@ func (c *powerCut) survivingNode(name string, n *node) *node {
 	hash := fnv.New64()
 	io.WriteString(hash, name)
 	r := rand.New(rand.NewPCG(c.seed, hash.Sum64()))
-	next := &node{mount: n.mount, modified: n.modified, unreadable: n.unreadable}
+	next := &node{mount: n.mount, modified: n.modified}
 	if n.names == nil {
 		survivor := c.survivingData(r, n)
 		next.data, next.syncedData = survivor.share(), survivor.share()
+		next.unreadable = slices.DeleteFunc(slices.Clone(n.unreadable), func(page int64) bool { return page*pageSize >= survivor.size() })
 		return next
 	}
 	next.names = maps.Clone(n.syncedNames)
