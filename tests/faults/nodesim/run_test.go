@@ -134,6 +134,9 @@ var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from
 	"rejections by former coordinators", "repeated batches",
 	"blackouts during a start", "blackouts with unsynced writes to a journal", "records read without an acknowledgement",
 	"damage: flipped bits in headers", "damage: short segments", "damage: zeroed blocks", "damage: records replayed",
+	"damage: unreadable ranges", "damage: emptied segments", "damage: removed files", "damage: emptied files", "damage: unreadable files",
+	"damage: beside aborted batches that only other replicas have", "damage: on all replicas, of uploaded records",
+	"blackouts after which a majority leads", "power cuts with a full journal",
 	"repairs: accepted losses", "repairs: merges", "repairs: processed records given up", "repairs: rehearsals", "repairs: restores"}
 
 // sumUp logs what the histories have done.

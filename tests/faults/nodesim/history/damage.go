@@ -213,7 +213,12 @@ func (m *machine) chooseInjury(s *storedSegment, b storedBatch, isCompacted bool
 	zeroFrom := inside / 512 * 512
 	zeroTo := min(zeroFrom+oneOf[int64](512, 512, 4096), s.size)
 	indexes := someOf(oneOf(1, 2), []string{".index", ".timeindex"})
+	badFrom, badTo := unreadableRange(inside, s.size)
+	unreadable := injury{"unreadable ranges", badFrom, badTo, func() { m.disk.MakeUnreadable(s.file, badFrom, badTo-badFrom) }}
 	choices := []injury{
+		unreadable,
+		unreadable,
+		{"emptied segments", 0, s.size, func() { m.changeFile(s.file, func(f crashfs.File) { f.Truncate(0) }) }},
 		flip("flipped bits in records", b.pos+int64(len(b.bytes))-1-rand.N(max(int64(len(b.bytes))-protocol.BatchOverhead, 1))),
 		flip("flipped bits in headers", b.pos+inHeader),
 		flip("flipped bits in headers", b.pos+inHeader),
@@ -263,7 +268,8 @@ func (m *machine) damage(tp protocol.TopicPartition) bool {
 	})
 	for try := 0; try < 5 && len(segments) > 0; try++ {
 		s := oneOf(segments...)
-		hurt := m.chooseInjury(s, oneOf(s.batches...), m.site.isCompacted(tp.Topic))
+		// After a start without recovery points, a node no longer knows that its older segments have never been compacted.
+		hurt := m.chooseInjury(s, oneOf(s.batches...), m.site.isCompacted(tp.Topic) || m.hasLostRecoveryPoints)
 		if hurt.from < hurt.to {
 			lost := wound{m, tp, s.offsetsOf(hurt.from, hurt.to)}
 			if m.isCached(s.file, hurt.from, hurt.to) || m.lacksSyncNote(s, hurt.from, hurt.to) || !m.site.hasGoodCopy(lost) {
@@ -279,10 +285,11 @@ func (m *machine) damage(tp protocol.TopicPartition) bool {
 	return false
 }
 
-// hasGoodCopy reports whether another in-sync replica has committed the offsets of a wound, and has never been damaged there.
+// hasGoodCopy reports whether another in-sync replica has committed the offsets of a wound, and has never been damaged there. The
+// wounded replica must also be able to notice the damage.
 func (s *site) hasGoodCopy(lost wound) bool {
 	state := s.image().Partition(lost.partition)
-	if state == nil || state.IsReassigning() {
+	if state == nil || state.IsReassigning() || !lost.machine.canNoticeDamage(lost.partition) {
 		return false
 	}
 	return slices.ContainsFunc(state.ISR, func(id int32) bool {
@@ -315,10 +322,22 @@ func (s *site) partitions() (all []protocol.TopicPartition) {
 }
 
 func (m *machine) damageSomeLogs() {
+	if oneIn(5) {
+		m.loseRecoveryPoints()
+	}
 	for _, tp := range someOf(oneOf(1, 3, 8), m.site.partitions()) {
 		for range oneOf(1, 1, 3) {
 			m.damage(tp)
 		}
+	}
+	for _, tp := range someOf(oneOf(0, 1, 3, 8), m.site.partitions()) {
+		m.loseFileOfLog(tp)
+	}
+	if oneIn(2) {
+		m.loseFileOfDirectory()
+	}
+	if m.node.state == killed && oneIn(3) {
+		m.loseFileOfJournal()
 	}
 }
 

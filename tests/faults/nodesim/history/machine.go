@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // machine is a host with a disk, on which a node runs.
@@ -35,6 +36,10 @@ type machine struct {
 	accesses                         []fileAccess // the recent ones, in a history with damage
 	killedAt, journalWasFull         time.Time
 	filesWithWrongEpoch              []string
+
+	// See damage_files.go.
+	lostEpochs                                 []protocol.TopicPartition
+	hasLostRecoveryPoints, needsRecoveryPoints bool
 
 	isTaken    bool // by a fault that ends or pauses the process
 	takenAt    time.Time
