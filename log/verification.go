@@ -20,6 +20,7 @@ type Verification struct {
 	producerID int64
 	epoch      int16
 	void       bool // guarded by log.mu
+	isOutdated bool // it is unknown whether a marker has come; guarded by log.mu
 	index      int  // position in log.verifications until End is called; guarded by log.mu
 }
 
@@ -60,11 +61,12 @@ func (l *Log) voidVerificationsLocked(marker *protocol.RecordBatch, transactionV
 	}
 }
 
-// voidAllVerificationsLocked voids all verifications in progress. It is called after an append that may contain markers of
-// any producer.
+// voidAllVerificationsLocked voids all verifications in progress. It is called after an append or a repair that may have
+// brought markers of any producer. Most of these transactions are still open, so their producers get an error that they retry.
+// INVALID_TXN_STATE would end their applications.
 func (l *Log) voidAllVerificationsLocked() {
 	for _, v := range l.verifications {
-		v.void = true
+		v.isOutdated = true
 	}
 }
 
@@ -81,6 +83,9 @@ func (l *Log) checkTransactionLocked(producers *producer.StateManager, h *protoc
 	}
 	if v := opts.Verification; v != nil && (v.void || v.producerID != h.ProducerID || v.epoch != h.ProducerEpoch) {
 		return protocol.Errorf(protocol.ErrInvalidTxnState, "Record was not part of an ongoing transaction")
+	}
+	if v := opts.Verification; v != nil && v.isOutdated {
+		return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The transaction has to be verified again.")
 	}
 	// The epoch math.MaxInt16 cannot be raised, so a marker with that epoch may end a transaction of the same epoch (KAFKA-20090).
 	raisesEpoch := h.IsControl() && opts.TransactionVersion >= 2 && h.ProducerEpoch < math.MaxInt16

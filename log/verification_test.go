@@ -172,3 +172,20 @@ func TestTransactionWithTheHighestEpochEnds(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A repair can replace the producer state between the verification of a batch and its append. The transaction is still open then.
+func TestRepairMakesAProducerVerifyAgain(t *testing.T) {
+	batches := plainBatches(t, 5)
+	r := newRepairedReplica(t, false, batches...)
+	v, _, err := r.BeginVerification(1, 0)
+	noError(t, err)
+	defer v.End()
+	r.zero(2, OffsetRange{2, 3})
+	noError(t, r.repairFrom(newRepairedReplica(t, false, batches...), OffsetRange{2, 3}))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	err = r.checkTransactionLocked(&producer.StateManager{}, &protocol.RecordBatch{ProducerID: 1}, &AppendOptions{Verification: v})
+	if !errors.Is(err, protocol.ErrNotEnoughReplicas) {
+		t.Errorf("the batch gets %v, want an error that producers retry", err)
+	}
+}
