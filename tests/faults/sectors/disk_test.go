@@ -69,16 +69,20 @@ func (d *disk) makeUnreadable(f *os.File, pos, size int64) error {
 	if err := unix.Syncfs(int(f.Fd())); err != nil {
 		return err
 	}
+	const noCopyOnWrite = 0x800000 // FS_NOCOW_FL; btrfs has no checksums for such a file
+	flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS)
+	if err != nil {
+		return err
+	}
 	var e extent
 	for at := pos; at < pos+size; at += blockBytes {
-		var err error
 		if at >= e.logical+e.length {
 			e, err = d.extentAt(f, at)
 		}
 		if err != nil {
 			return err
 		}
-		if d.fileSystem == "btrfs" {
+		if d.fileSystem == "btrfs" && flags&noCopyOnWrite == 0 {
 			err = d.flip(e.physical + at - e.logical)
 		} else {
 			err = d.spoil(e.physical + at - e.logical)
