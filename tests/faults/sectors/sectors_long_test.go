@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
@@ -64,17 +65,17 @@ var kinds = []kind{
 	{name: "recovery-points", pattern: "recovery-point-offset-checkpoint"},
 	{name: "high-watermarks", pattern: "replication-offset-checkpoint"},
 	{name: "log-starts", pattern: "log-start-offset-checkpoint"},
-	{name: "cleaner", pattern: "cleaner-offset-checkpoint"},
+	{name: "cleaner", pattern: "cleaner-offset-checkpoint", provoke: writing("cleaner-offset-checkpoint", "0\n0\n")},
 	{name: "clean-stop", pattern: ".kafka_cleanshutdown", isOfStop: true},
 	{name: "journal-header", pattern: "barnabas-journal-unapplied/[0-9]*", isOfCrash: true},
 	{name: "journal", pattern: "barnabas-journal-unapplied/[0-9]*", place: oldestWhole, isOfCrash: true},
 	{name: "progress", pattern: ".barnabas-progress", place: newestEnd, isOfCrash: true},
 	{name: "probe", pattern: ".barnabas-probe", isOfCrash: true},
-	{name: "check", pattern: ".barnabas-check", provoke: (*trial).writeCheckPosition},
+	{name: "check", pattern: ".barnabas-check", provoke: writing(".barnabas-check", topic+" 0 0\n")},
 	{name: "protection", pattern: ".barnabas-protection*", place: oldestMiddle},
 	{name: "topic-use", pattern: ".barnabas-topic-use"},
 	{name: "access-use", pattern: ".barnabas-access-use"},
-	{name: "audit", pattern: "barnabas-audit.jsonl", place: newestEnd},
+	{name: "audit", pattern: "audit.jsonl", place: newestEnd},
 	{name: "audit-end", pattern: ".barnabas-audit-end"},
 	{name: "salts", pattern: "__cluster_metadata-1/scram-salts"},
 	{name: "identity", pattern: "meta.properties", mayStop: true},
@@ -128,10 +129,17 @@ type trial struct {
 func spoilEachKind(t *testing.T, fileSystem string) {
 	must(t, netns.BringUpLoopback())
 	c := cluster.NewForTest(t, cluster.Options{Dir: workdir.New(t), Brokers: 3, Config: map[string]string{
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
 		"default.replication.factor": "3", "min.insync.replicas": "2", "log.segment.bytes": "1048576",
 		"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "1",
 		"transaction.state.log.replication.factor": "3", "transaction.state.log.min.isr": "2", "transaction.state.log.num.partitions": "1",
 	}})
+	_, err := keys.CreateFile(c.KeyFile())
+	must(t, err)
+	c.Configure = func(n *cluster.Node, o *peers.BrokerOptions) error { // a start reads a chained audit log
+		o.Config["barnabas.audit.log.file"], o.Config["barnabas.audit.key.file"] = filepath.Join(n.Disks[0].Dir, "audit.jsonl"), c.KeyFile()
+		return nil
+	}
 	r := &trial{Cluster: c, broker: c.Nodes()[0]}
 	r.disk = mountDisk(t, fileSystem, r.broker.Disks[0].Dir)
 	r.broker.Disks[0].Dir = filepath.Join(r.disk.mountPoint, "data")
@@ -155,7 +163,7 @@ func spoilEachKind(t *testing.T, fileSystem string) {
 	// As the leader of all partitions, the broker must serve each payment from its own disk.
 	var assignment kadm.AlterPartitionAssignmentsReq
 	assignment.Assign(topic, 1, []int32{1, 2, 3})
-	_, err := c.Admin.AlterPartitionAssignments(t.Context(), assignment)
+	_, err = c.Admin.AlterPartitionAssignments(t.Context(), assignment)
 	must(t, err)
 	must(t, c.WaitFor("the new order of the replicas", func(ctx context.Context) error {
 		topics, err := c.Admin.ListTopics(ctx, topic)
@@ -230,9 +238,11 @@ func (r *trial) awaitFile(t *testing.T, k kind) (path string) {
 	return path
 }
 
-// writeCheckPosition writes what the background check stores when a round takes over a minute.
-func (r *trial) writeCheckPosition() error {
-	return os.WriteFile(filepath.Join(r.broker.Disks[0].Dir, ".barnabas-check"), []byte(topic+" 0 0\n"), 0o600)
+// writing stands in for background work that would write a file only in a much longer run.
+func writing(name, content string) func(*trial) error {
+	return func(r *trial) error {
+		return os.WriteFile(filepath.Join(r.broker.Disks[0].Dir, name), []byte(content), 0o600)
+	}
 }
 
 // growMetadataLog adds about a megabyte, because a node takes a snapshot when its log has grown by some.
