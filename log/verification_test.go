@@ -175,13 +175,12 @@ func TestTransactionWithTheHighestEpochEnds(t *testing.T) {
 
 // A repair can replace the producer state between the verification of a batch and its append. The transaction is still open then.
 func TestRepairMakesAProducerVerifyAgain(t *testing.T) {
-	batches := plainBatches(t, 5)
-	r := newRepairedReplica(t, false, batches...)
+	r := newRepairedReplica(t, false, plainBatches(t, 5)...)
 	v, _, err := r.BeginVerification(1, 0)
 	noError(t, err)
 	defer v.End()
-	r.zero(2, OffsetRange{2, 3})
-	noError(t, r.repairFrom(newRepairedReplica(t, false, batches...), OffsetRange{2, 3}))
+	r.zero(4, OffsetRange{4, 5})
+	noError(t, r.GiveUp(OffsetRange{4, 5}, nil)) // unlike a repair from a copy, this always replaces the state
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	err = r.checkTransactionLocked(&producer.StateManager{}, &protocol.RecordBatch{ProducerID: 1}, &AppendOptions{Verification: v})

@@ -66,6 +66,7 @@ var kinds = []kind{
 	{name: "high-watermarks", pattern: "replication-offset-checkpoint"},
 	{name: "log-starts", pattern: "log-start-offset-checkpoint"},
 	{name: "cleaner", pattern: "cleaner-offset-checkpoint", provoke: writing("cleaner-offset-checkpoint", "0\n0\n")},
+	{name: "unsynced-acks", pattern: ".barnabas-unsynced-acks"},
 	{name: "clean-stop", pattern: ".kafka_cleanshutdown", isOfStop: true},
 	{name: "journal-header", pattern: "barnabas-journal-unapplied/[0-9]*", isOfCrash: true},
 	{name: "journal", pattern: "barnabas-journal-unapplied/[0-9]*", place: oldestWhole, isOfCrash: true},
