@@ -241,7 +241,9 @@ func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
 		return nil
 	}
 	if l.EpochForOffset(c.AnchorOffset) < 0 && h.epoch <= c.AnchorEpoch {
-		return nil // the log has lost its epochs, and checkHistory has made sure that the batch is committed
+		// The log has lost its epochs with its batches, and checkHistory has made sure that this batch is committed.
+		r.hasNewEpochs = true
+		return nil
 	}
 	// This log may have learned of an epoch too late, because its first batches were damaged or compacted. If the anchor is from that epoch
 	// or a later one, it has proved the history, and the source knows better.

@@ -337,6 +337,9 @@ func TestRepairOfALogWithoutEpochsTakesCommittedRecords(t *testing.T) {
 	source.setHighWatermark(18)
 	noError(t, r.repairFrom(source, OffsetRange{0, 18}))
 	r.want(batches...)
+	if got, want := r.epochs.Load().Entries(), source.epochs.Load().Entries(); !slices.Equal(got, want) {
+		t.Errorf("the log has the epochs %v, want %v", got, want)
+	}
 }
 
 func TestFollowerReachesAnEndThatIsGivenUp(t *testing.T) {
