@@ -247,11 +247,7 @@ func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
 	}
 	// This log may have learned of an epoch too late, because its first batches were damaged or compacted. If the anchor is from that epoch
 	// or a later one, it has proved the history, and the source knows better.
-	_, ownEnd := l.EndOffsetForEpoch(own)
-	if own < 0 {
-		ownEnd = end
-	}
-	isLate := h.epoch <= l.EpochForOffset(ownEnd)
+	isLate := h.epoch <= l.epochAfter(own)
 	isInOrder := len(r.epochs) == 0 || r.epochs[len(r.epochs)-1].Epoch <= h.epoch
 	if own < h.epoch && h.epoch <= c.AnchorEpoch && isLate && isInOrder {
 		r.hasNewEpochs = true
@@ -266,6 +262,18 @@ func (r *replacement) checkBatch(h *batchHeader, c *Copy, end int64) error {
 		return nil
 	}
 	return fmt.Errorf("it is from leader epoch %d, not %d", h.epoch, own)
+}
+
+// epochAfter returns the log's first leader epoch above the given one, which may be -1. If there is none, it returns the given one.
+func (l *Log) epochAfter(epoch int32) int32 {
+	if c, err := l.epochCache(); err == nil {
+		for _, e := range c.Entries() {
+			if e.Epoch > epoch {
+				return e.Epoch
+			}
+		}
+	}
+	return epoch
 }
 
 func (r *replacement) noteBatch(h *batchHeader, full *protocol.RecordBatch, batch []byte) {

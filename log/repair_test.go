@@ -445,6 +445,16 @@ func TestRepairOfACopyThatHasLearnedOfAnEpochLate(t *testing.T) {
 	}
 }
 
+// The log has lost its first batches together with their epoch, and has then fetched batches that follow a gap of compaction.
+func TestRepairOfALogWhoseEpochsBeginBehindAGap(t *testing.T) {
+	batches := [][]byte{keyedAt(t, 0, 0, "a", "v"), keyedAt(t, 1, 0, "b", "v"), keyedAt(t, 5, 0, "c", "v")}
+	source, r := newRepairedReplica(t, true, batches...), newRepairedReplica(t, true, batches...)
+	r.epochs.Load().SetEntries([]EpochEntry{{Epoch: 0, StartOffset: 5}})
+	r.flip(0, 65)
+	noError(t, r.repairFrom(source, OffsetRange{0, 1}))
+	r.want(batches...)
+}
+
 func TestRetryOfADamagedBatchIsNotStoredTwice(t *testing.T) {
 	var all [][]byte
 	for i := range int32(3) {
