@@ -111,6 +111,19 @@ func (c *Config) RetentionToRemember() map[string]string {
 	return values
 }
 
+// RetentionOfUnknownRun returns what [Config.WithHeldRetention] assumes of a last run whose values are lost: it kept records for ever.
+// The broker cannot tell whether it held a value then, and deleted records do not come back.
+func (c *Config) RetentionOfUnknownRun() map[string]string {
+	age := RetentionSettings[0]
+	values := map[string]string{age.BrokerKey: "-1"}
+	for _, name := range c.writtenNames(age) { // a synonym may count only because another line is missing
+		if name != age.BrokerKey {
+			values[name], _ = c.Value(name)
+		}
+	}
+	return values
+}
+
 // hasNewValue reports whether the operator has written the value that counts for a setting. That is not so for a synonym which the last
 // run had too, and overrode: it counts only because another line is missing.
 func (c *Config) hasNewValue(s RetentionSetting, lastRun map[string]string) bool {

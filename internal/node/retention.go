@@ -33,8 +33,13 @@ type retentionState struct {
 // withHeldRetention returns the configuration with the settings that the file had at the last run, and lacks now.
 func withHeldRetention(fsys env.FS, c *config.Config) *config.Config {
 	dirs := c.Broker().LogDirs
-	lastRun, _ := readProtection(fsys, dirs) // Decide reports the error
-	if lastRun == nil || lastRun.Retention == nil || !hasPartitions(fsys, dirs) {
+	lastRun, damage := readProtection(fsys, dirs)
+	switch {
+	case !hasPartitions(fsys, dirs):
+		return c
+	case damage != nil:
+		return c.WithHeldRetention(c.RetentionOfUnknownRun())
+	case lastRun == nil || lastRun.Retention == nil:
 		return c
 	}
 	return c.WithHeldRetention(lastRun.Retention.File)

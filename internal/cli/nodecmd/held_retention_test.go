@@ -55,6 +55,33 @@ func TestMissingRetentionIsHeld(t *testing.T) {
 	n.awaitRetention("ledger", week)
 }
 
+func TestRetentionIsHeldIfThatOfTheLastRunIsLost(t *testing.T) {
+	t.Parallel()
+	for name, written := range map[string][]string{"default": nil, "synonym": {"log.retention.hours=1"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := files{t, t.TempDir()}
+			n := newWatched(t, "log.dirs="+f.path("a"))
+			plain := slices.Concat(n.options, written)
+			n.restartWith(append(slices.Clip(plain), "log.retention.ms=31536000000")...)
+			n.command(0, "topic create ledger")
+			n.command(0, "produce ledger one")
+			n.stop()
+			f.write("a/.barnabas-protection", "")
+			f.write("a/.barnabas-protection-copy", "{")
+			for range 2 { // the second start finds intact files
+				n.restartWith(plain...)
+				if age := n.logOf("ledger").Config().RetentionAge; age >= 0 {
+					t.Fatalf("records are deleted after %v", age)
+				}
+			}
+			held := n.advice(incident.KindHeldRetention)
+			held.run("config set cluster", 0)
+			held.awaitEnd()
+		})
+	}
+}
+
 func TestRetentionThatARecoveryLosesIsHeld(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -116,9 +116,11 @@ func (m *machine) loseFileOfLog(tp protocol.TopicPartition) {
 }
 
 // loseFileOfDirectory hits a checkpoint or another file of a data directory. A node without its identity stops, so that file is left out.
+// So is one copy of the settings of the last run, because a broker without both deletes no more records.
 func (m *machine) loseFileOfDirectory() {
 	m.loseOneOf(slices.DeleteFunc(m.filesIn(oneOf(m.site.world.dataDirs()...)), func(name string) bool {
-		return path.Base(name) == "meta.properties" || path.Base(name) == log.RecoveryPointCheckpointName
+		spared := []string{".barnabas-protection", ".barnabas-protection-copy"}[m.id%2]
+		return slices.Contains([]string{"meta.properties", log.RecoveryPointCheckpointName, spared}, path.Base(name))
 	}))
 }
 
