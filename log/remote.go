@@ -227,7 +227,13 @@ func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch b
 		return data, err
 	}
 	if block == nil { // the records up to the local start offset are lost, and an operator has accepted that
-		return l.ReadForClient(localStart, maxBytes, upTo, minOneBatch, reader)
+		local, err := l.ReadForClient(localStart, maxBytes, upTo, minOneBatch, reader)
+		if err != nil || local.Region.Size() > 0 {
+			return local, err
+		}
+		// No record follows yet. Without a batch to pass, a consumer would never reach the end offset.
+		local.Region.Release()
+		block = &RemoteBlock{Batches: l.appendAsStored(nil, LossBatch(localStart-1), localStart-1), Release: func() {}}
 	}
 	err = l.readBlock(block, &data, int64(maxBytes), upTo, minOneBatch)
 	return data, err

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // checkingStore fails each read that covers a damaged byte, as Garage does.
@@ -99,6 +101,26 @@ func TestAcceptedLossCoversOnlyTheDamagedBlock(t *testing.T) {
 			p.t.Errorf("a search finds offset %d; lost are %v; %d reads have failed", found, p.remote().Lost, p.Fetches.Errors.Load()-failures)
 		}
 	})
+}
+
+func TestReaderReachesTheEndIfTheLastRecordsAreGivenUp(t *testing.T) {
+	for _, isEncrypted := range []bool{false, true} {
+		p := newTieredPartition(t, isEncrypted)
+		p.config.LocalRetentionSize = 0
+		p.produce(1, 10)
+		p.offload()
+		end := p.log.LogEndOffset()
+		delete(p.objects.all, p.segmentKey(0))
+		p.emptyCaches()
+		_, _ = p.readAll(blockSize) // finds the loss
+		_ = p.passMinutes(5)
+		p.must(p.AcceptLoss(t.Context(), adminapi.RemoteLoss{Topic: "orders", OffsetRange: metadata.OffsetRange{To: end}}))
+		got, err := p.readAll(blockSize)
+		p.must(err)
+		if h, err := protocol.ParseBatch(got); err != nil || !log.IsLossBatch(&h) || h.NextOffset() != end {
+			t.Errorf("a consumer gets %+v, %v, and the end is %d", h, err, end)
+		}
+	}
 }
 
 func TestDamagedMergeReplacesNothing(t *testing.T) {
