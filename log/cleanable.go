@@ -343,7 +343,7 @@ func (l *Log) deleteReplacedLocked(dead, by *segment, producers *producer.StateM
 		return err
 	}
 	for _, suffix := range segmentSuffixes {
-		if err := l.deleteLater(dead.path(l.Dir(), suffix), delay); err != nil {
+		if err := l.deleteLaterAs(dead.path(l.Dir(), suffix), replacedSuffix, delay); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func TestACompactedSegmentForgetsTheIndexOfItsPredecessor(t *testing.T) {
 		mustAppend(t, l, b)
 	}
 	fsys.before = func(from, to string) {
-		if strings.HasSuffix(to, indexSuffix+deletedSuffix) && filepath.Base(from) == segmentName(0, indexSuffix) {
+		if strings.HasSuffix(to, indexSuffix+replacedSuffix) && filepath.Base(from) == segmentName(0, indexSuffix) {
 			data, err := l.ReadLocal(1, 1, UpToLogEnd, true)
 			if err != nil {
 				t.Error(err)

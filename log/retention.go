@@ -313,7 +313,11 @@ func (l *Log) deleteSegmentLocked(s *segment, producers *producer.StateManager, 
 
 // deleteLater renames a file to end in .deleted and schedules its removal. A missing file is not an error.
 func (l *Log) deleteLater(path string, delay time.Duration) error {
-	deleted := path + deletedSuffix
+	return l.deleteLaterAs(path, deletedSuffix, delay)
+}
+
+func (l *Log) deleteLaterAs(path, suffix string, delay time.Duration) error {
+	deleted := path + suffix
 	if err := l.fs().Rename(path, deleted); err != nil {
 		if isNotExist(err) {
 			return nil

@@ -20,8 +20,11 @@ const (
 	timeIndexSuffix = ".timeindex"
 	txnIndexSuffix  = ".txnindex"
 	deletedSuffix   = ".deleted"
-	cleanedSuffix   = ".cleaned"
-	swapSuffix      = ".swap"
+	// replacedSuffix marks the old files after compaction or a repair. With deletedSuffix alone, a start would take a later loss of the
+	// new segment for the work of retention. Apache Kafka and earlier versions remove these files too.
+	replacedSuffix = ".replaced" + deletedSuffix
+	cleanedSuffix  = ".cleaned"
+	swapSuffix     = ".swap"
 )
 
 const (

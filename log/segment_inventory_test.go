@@ -62,7 +62,9 @@ func (d *compactedDir) remove(matches func(name string) bool) {
 }
 
 func (d *compactedDir) removeSegment(base int64) {
-	d.remove(func(name string) bool { return strings.HasPrefix(name, segmentName(base, ".")) })
+	d.remove(func(name string) bool {
+		return strings.HasPrefix(name, segmentName(base, ".")) && !strings.HasSuffix(name, deletedSuffix)
+	})
 }
 
 func (d *compactedDir) restart() *Log { return d.start(d.t, d.fsys).Get(testPartition) }
@@ -73,8 +75,7 @@ func TestStartNoticesLostSegmentOfCompactedLog(t *testing.T) {
 			t.Run(fmt.Sprint(stop, ", segment ", lost), func(t *testing.T) {
 				d := newCompactedDir(t, "a", "b", "c", "d", "e", "f")
 				d.stop(stop)
-				d.remove(func(name string) bool { return strings.HasSuffix(name, deletedSuffix) })
-				d.removeSegment(lost)
+				d.removeSegment(lost) // the files that compaction has replaced are still there
 				l := d.restart()
 				if !l.IsShort() {
 					t.Error("the log does not count as short")
@@ -119,7 +120,7 @@ func TestRemovedSegmentIsNoLoss(t *testing.T) {
 		"Apache Kafka is killed in its first pass": func(d *compactedDir) {
 			d.stop(killStop)
 			d.removeSegment(2)
-			noError(d.t, d.fsys.Rename("/d/t-0/"+segmentName(1, logSuffix+deletedSuffix), "/d/t-0/"+segmentName(2, logSuffix+deletedSuffix)))
+			noError(d.t, d.fsys.Rename("/d/t-0/"+segmentName(1, logSuffix+replacedSuffix), "/d/t-0/"+segmentName(2, logSuffix+deletedSuffix)))
 		},
 		"Apache Kafka is killed after its first pass": func(d *compactedDir) {
 			d.stop(killStop)
