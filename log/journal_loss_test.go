@@ -85,7 +85,8 @@ func TestGapAtTheEndOfAnEarlierProgramsJournalIsNoDamage(t *testing.T) {
 					noError(t, fsys.Remove(path.Join("/d", e.Name())))
 				}
 			}
-			if l = reopen(t, fsys).Get(l.partition); tt.holes == 0 {
+			l = reopen(t, fsys).Get(l.partition)
+			if tt.holes == 0 {
 				wantHoles(t, l, 1)
 			} else {
 				wantHoles(t, l, int64(2+tt.recordsBehind), OffsetRange{1, 2})
@@ -194,7 +195,7 @@ func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
 				appendDurably(t, logs[0])
 			}
 			logs[0].highWatermark.Store(4)
-			noError(t, m.dirs[0].highWatermarks.write())
+			noError(t, m.dirs[0].highWatermarks.write(), m.StoreUnsyncedAcks(7, nil))
 			kill(m)
 
 			cut := disk.Synced()
@@ -208,13 +209,18 @@ func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
 			if entries, _ := cut.ReadDir("/d"); containsJournal(entries) {
 				t.Errorf("the start has left %v", entries)
 			}
+			m, _ = openPartitions(t, cut.Synced(), 1, options("3"))
+			if len(m.SyncedEpochs()) > 0 {
+				t.Error("after a second start, the log counts as synced")
+			}
+			kill(m)
 
 			// After a kill the page cache has all batches, so nothing is lost.
 			killed := disk.AfterKill()
 			tt.fault(t, killed)
 			m, logs = openPartitions(t, killed, 1, options("1"))
 			defer kill(m)
-			if logs[0].IsShort() {
+			if logs[0].IsShort() || len(m.SyncedEpochs()) == 0 {
 				t.Error("after a kill, the log counts as short")
 			}
 			wantHoles(t, logs[0], 6)

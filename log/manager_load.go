@@ -124,7 +124,7 @@ func (r *dirLoad) flushLogs(ctx context.Context) {
 // a time before another program used the directory are valid again once the checkpoints are this program's. Such a journal is gone already.
 func (r *dirLoad) voidPreviousRunState() {
 	d := r.dir
-	if d.err() != nil {
+	if d.err() != nil || d.listShortLogs() != nil {
 		return
 	}
 	if d.progress.failed || !r.clean {
@@ -138,6 +138,10 @@ func (r *dirLoad) voidPreviousRunState() {
 		d.claimed.Store(true) // a new directory has nothing to replace
 	}
 	_ = d.replaceCheckpoints() // appends and creations try again
+	if lost := slices.DeleteFunc(d.logs(), func(l *Log) bool { return l.lostTopicID == nil }); len(lost) > 0 {
+		r.manager.opts.Logger.Warn("partition.metadata is missing or cannot be read; the controller's topic id decides about these logs",
+			"dir", d.path, "count", len(lost), "first", slices.MinFunc(lost, compareLogs).partition)
+	}
 	r.manager.opts.Logger.Info("loaded logs", "dir", d.path, "count", len(r.names), "clean", r.clean)
 }
 

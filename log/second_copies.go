@@ -83,7 +83,6 @@ func (l *Log) loadTopicID(listed protocol.UUID) error {
 	case isNotExist(err) && listed.IsZero(): // the log is from before topic ids, or was copied here by hand
 	case isNotExist(err), errors.Is(err, checkpoint.ErrPartitionMetadata), vfs.IsUnreadable(err):
 		l.lostTopicID = &listed
-		l.manager.opts.Logger.Warn("partition.metadata cannot be read, the topic id is unknown", "partition", l.partition, "err", err)
 	default:
 		return err
 	}

@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -42,17 +43,45 @@ func (m *Manager) StoreUnsyncedAcks(brokerEpoch int64, partitions []protocol.Top
 func (m *Manager) ForgetUnsyncedAcks() error {
 	var errs []error
 	for _, d := range m.onlineDirs() {
-		err := retryOnShortage(func() error {
-			if err := removeIfExists(m.opts.FS, d.unsyncedAcksPath()); err != nil {
-				return err
-			}
-			return m.opts.FS.SyncDir(d.path)
-		})
-		if err != nil {
-			errs = append(errs, d.fail("remove a checkpoint", err))
-		}
+		errs = append(errs, d.forgetUnsyncedAcks())
 	}
 	return errors.Join(errs...)
+}
+
+func (d *dataDir) forgetUnsyncedAcks() error {
+	err := retryOnShortage(func() error {
+		if err := removeIfExists(d.manager.opts.FS, d.unsyncedAcksPath()); err != nil {
+			return err
+		}
+		return d.manager.opts.FS.SyncDir(d.path)
+	})
+	if err != nil {
+		return d.fail("remove a checkpoint", err)
+	}
+	return nil
+}
+
+// listShortLogs adds the logs that this start has found short to the checkpoint. The start is about to remove the evidence, such as a damaged
+// journal. If the process ended before it has registered, the next one would report those logs as synced, and they could be elected.
+func (d *dataDir) listShortLogs() error {
+	short := slices.DeleteFunc(d.logs(), func(l *Log) bool { return !l.wasShort })
+	if len(short) == 0 {
+		return nil
+	}
+	file := checkpoint.NewFile(d.manager.opts.FS, d.unsyncedAcksPath())
+	if stored, isVerified, err := file.ReadVerified(); err == nil && isVerified {
+		for _, l := range short {
+			stored[l.partition] = 0
+		}
+		var entries []checkpoint.PartitionOffset
+		for tp, offset := range stored {
+			entries = append(entries, checkpoint.PartitionOffset{Partition: tp, Offset: offset})
+		}
+		if file.Write(entries) == nil {
+			return nil
+		}
+	}
+	return d.forgetUnsyncedAcks()
 }
 
 // SyncedEpochs returns the logs that the stored checkpoints do not list, each with the broker epoch of its directory's checkpoint. In
