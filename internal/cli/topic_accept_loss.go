@@ -53,7 +53,7 @@ func acceptLoss(ctx context.Context, a *admin, specs []string) error {
 func (r lossResult) writeTo(w io.Writer) {
 	printEach(w, "", r.Obstacles)
 	if len(r.Losses)+len(r.Obstacles) == 0 {
-		fmt.Fprintln(w, "no records of these partitions are known to be lost")
+		fmt.Fprintln(w, "no records of these partitions are known to be lost on the brokers; for the object store, see `barnabas remote accept-loss`")
 	}
 	t := newTable("TOPIC", ">PARTITION", ">FIRST OFFSET", ">LAST OFFSET", "DAMAGED ON", "MARKER", "TOMBSTONE", "READERS")
 	possible := map[bool]string{true: "possible", false: "no"}

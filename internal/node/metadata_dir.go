@@ -63,7 +63,8 @@ func MetadataDir(fsys env.FS, c *config.Config) (string, error) {
 			filepath.Join(configured, raftstore.DirName), strings.Join(found, " and "), effect, found[0], raftstore.DirName)}
 	case len(noted) > 0:
 		return "", &MissingStoreError{Dir: noted[0], text: fmt.Sprintf("the metadata store %s is missing. %s Mount its disk or restore the directory from a copy. "+
-			"To begin a new cluster, remove %s from all log.dirs",
+			"If a majority of the controllers is healthy, remove %s from all log.dirs: the node then keeps its partitions, and gets the metadata "+
+			"from them. A single node without that file begins a new cluster",
 			filepath.Join(noted[0], raftstore.DirName), effect, log.MetaPropertiesName)}
 	}
 	return configured, nil

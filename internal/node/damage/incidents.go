@@ -94,8 +94,8 @@ func lossIncident(topic string) incident.Incident {
 }
 
 func damageIncident(string) incident.Incident {
-	return incident.Incident{Kind: incident.KindDamaged, Headline: "Records are damaged, and are not served here until another replica has sent its copy",
-		Advice: "start the brokers that the repair waits for, and keep their disks; check this broker's disk"}
+	return incident.Incident{Kind: incident.KindDamaged, Headline: "Records are damaged, and are not served here until another replica or the object store has sent its copy",
+		Advice: "bring back what the repair waits for, and keep the disks of the other replicas; check this broker's disk"}
 }
 
 func pastIncident(string) incident.Incident {
