@@ -17,7 +17,7 @@ var foreign = strings.Fields(`
 	cruiseControl kafkaContainer kafkaExporter spec.kafka.config spec.kafka.template tieredStorage
 	MemoryMax LoadCredential producer.properties kafka.truststore.pem
 	java.security jdk.certpath.* jdk.disabled.* kerberos.removeHostFromPrincipal kerberos.removeRealmFromPrincipal
-	org.apache.kafka.common.DirectoryId RecordNameStrategy service.VerifyAPREQ
+	org.apache.kafka.common.DirectoryId RecordNameStrategy service.VerifyAPREQ Conn.ReadBatch
 	barnabas.incidents barnabas.initial.controllers barnabas.initial.features barnabas.metadata.dir barnabas.metadata.version barnabas_test_broker.Broker
 	normalize.schemas hostPath subPath podSecurityContext.runAsUser
 	schema.history.internal.kafka.bootstrap.servers snapshot.mode
