@@ -40,7 +40,7 @@ func (OS) SyncAll(name string) error {
 		return err
 	}
 	defer d.Close() //nolint:errcheck // read only
-	if err = unix.Syncfs(int(d.Fd())); err == unix.EPERM {
+	if err = unix.Syncfs(int(d.Fd())); errors.Is(err, unix.EPERM) {
 		return errors.ErrUnsupported
 	}
 	return err

@@ -94,7 +94,7 @@ func lossIncident(topic string) incident.Incident {
 }
 
 func damageIncident(string) incident.Incident {
-	return incident.Incident{Kind: incident.KindDamaged, Headline: "Records are damaged, and are not served here until another replica or the object store has sent its copy",
+	return incident.Incident{Kind: incident.KindDamaged, Headline: "Records are damaged, and are not served here until a good copy has arrived",
 		Advice: "bring back what the repair waits for, and keep the disks of the other replicas; check this broker's disk"}
 }
 
