@@ -115,7 +115,10 @@ func TestReaderReachesTheEndIfTheLastRecordsAreGivenUp(t *testing.T) {
 		_, _ = p.readAll(blockSize) // finds the loss
 		_ = p.passMinutes(5)
 		p.must(p.AcceptLoss(t.Context(), adminapi.RemoteLoss{Topic: "orders", OffsetRange: metadata.OffsetRange{To: end}}))
-		got, err := p.readAll(blockSize)
+		data, err := p.log.ReadForClient(0, blockSize, log.UpToHighWatermark, true, "reader")
+		p.must(err)
+		got, err := data.Region.AppendOpened(nil)
+		data.Region.Release()
 		p.must(err)
 		if h, err := protocol.ParseBatch(got); err != nil || !log.IsLossBatch(&h) || h.NextOffset() != end {
 			t.Errorf("a consumer gets %+v, %v, and the end is %d", h, err, end)

@@ -268,7 +268,7 @@ func (p *tieredPartition) takeDiskOf(other *tieredPartition) {
 	p.log.RaiseHighWatermark(p.log.LogEndOffset(), p.log.LeaderEpoch())
 }
 
-// readAll returns what a consumer gets from the earliest offset on.
+// readAll returns what a consumer gets from the earliest offset on, without the empty batch that stands for lost objects at the end.
 func (p *tieredPartition) readAll(maxBytes int) (all []byte, _ error) {
 	defer p.running.Wait() // for the downloads ahead, because tests change the objects without a lock
 	for offset := p.log.LogStartOffset(); offset < p.log.HighWatermark(); {
@@ -282,9 +282,12 @@ func (p *tieredPartition) readAll(maxBytes int) (all []byte, _ error) {
 		if data.Region.Size() == 0 {
 			break
 		}
-		all, err = data.Region.AppendOpened(all)
+		batches, err := data.Region.AppendOpened(nil)
 		data.Region.Release()
 		p.must(err)
+		if h, err := protocol.ParseBatch(batches); err != nil || !data.IsRemote || !log.IsLossBatch(&h) {
+			all = append(all, batches...)
+		}
 		offset = data.NextOffset
 	}
 	return all, nil

@@ -59,7 +59,9 @@ func (p *tieredPartition) committedBatches() map[int64]string {
 		p.must(err)
 		h, err := protocol.ParseBatch(batch)
 		p.must(err)
-		all[h.BaseOffset] = string(batch)
+		if !log.IsLossBatch(&h) {
+			all[h.BaseOffset] = string(batch)
+		}
 		if slices.ContainsFunc(data.AbortedTransactions, func(t log.AbortedTransaction) bool { return t.ProducerID == h.ProducerID }) {
 			all[h.BaseOffset] = "aborted"
 		}
