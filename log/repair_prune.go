@@ -105,7 +105,8 @@ func (r *replacement) findEndedTxns(markersFrom int64) (ended map[int64]int64, _
 			if scan.header.baseOffset > l.damage.Load().passAccepted(next) || len(open) == 0 {
 				return errStopScan
 			}
-			if next = scan.header.lastOffset + 1; scan.header.magic >= 2 && scan.batch.IsControl() {
+			next = scan.header.lastOffset + 1
+			if scan.header.magic >= 2 && scan.batch.IsControl() {
 				delete(open, scan.batch.ProducerID)
 			}
 			return nil

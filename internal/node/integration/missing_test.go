@@ -133,7 +133,7 @@ func TestLostMetaPropertiesAreRestored(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, log.MetaPropertiesName)); err != nil {
 		t.Fatal(err)
 	}
-	withServer(t, wantTopic(t, "t"), "log.dirs="+dir)
+	withServer(t, wantTopic(t, "t"), "log.dirs="+dir, "node.id=1") // a node does not guess its id
 	after, err := log.ReadMetaProperties(log.OS{}, dir)
 	if err != nil || after.ClusterID != before.ClusterID || after.NodeID != before.NodeID {
 		t.Errorf("%+v, %v; want %+v", after, err, before)

@@ -89,7 +89,8 @@ type aimedFlip struct {
 func (m *machine) aimAt(tp protocol.TopicPartition, segments []*storedSegment, offset int64) (_ aimedFlip, ok bool) {
 	for _, s := range segments {
 		for _, b := range slices.Backward(s.batches) {
-			if end := b.pos + int64(len(b.bytes)); b.BaseOffset <= offset && offset < s.next {
+			if b.BaseOffset <= offset && offset < s.next {
+				end := b.pos + int64(len(b.bytes))
 				ok = s.isIntact && s.next != math.MaxInt64 && !m.isCached(s.file, b.pos, end)
 				return aimedFlip{wound{m, tp, s.offsetsOf(b.pos, end)}, s, b}, ok
 			}
