@@ -245,8 +245,9 @@ func (l *Log) isIntactAgain(d Damage) bool {
 				if !more {
 					return err
 				}
-				// A gap may be the damage itself, unless the damage was bad bytes in a compacted log.
-				mayBeCompacted := !d.IsMissing && v.expectsGaps(v.header) && (next > d.From || v.header.baseOffset < d.To)
+				// A gap may be the damage itself, unless the damage was bad bytes in a compacted log. A gap at the end of the range
+				// proves nothing there either: a repair of the neighbors leaves one where the bad bytes were.
+				mayBeCompacted := !d.IsMissing && v.expectsGaps(v.header) && v.header.baseOffset < d.To
 				if v.header.baseOffset > next && !mayBeCompacted {
 					return ErrDamaged
 				}

@@ -391,3 +391,18 @@ func TestBackgroundCheckReadsRealFiles(t *testing.T) {
 		t.Errorf("the check finds %v", d)
 	}
 }
+
+// A repair of the neighbors has removed the bad bytes of offset 1, for which no copy was at hand.
+func TestGapThatARepairLeavesInACompactedLogStaysDamage(t *testing.T) {
+	m := testManager(t, "/d", func(o *ManagerOptions) { o.FS = newFaultyFS() })
+	l := testLog(t, m, compactConfig())
+	noError(t, l.BecomeFollower(0))
+	for _, offset := range []int64{0, 2} {
+		noError(t, errorOf(l.AppendAsFollower(keyedAt(t, offset, 0, "k", "v"), 0)))
+	}
+	noError(t, l.noteDamage(Damage{From: 0, To: 2, Cause: "bad bytes"}))
+	m.recheckDamage()
+	if len(l.Damage()) == 0 {
+		t.Error("the gap counts as the work of compaction")
+	}
+}
