@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -142,6 +143,7 @@ type Log struct {
 	closed               atomic.Bool
 	dirty                atomic.Bool // the log is queued to have its progress recorded; see progressFile
 	topicID              [2]atomic.Uint64
+	reportedTxnIndex     *index.Txn                // the last index whose damage was logged; guarded by mu
 	wasShort             bool                      // the start has found a segment missing, or the end of one
 	cutFiles             atomic.Pointer[[]cutFile] // see cut_tail.go
 	hasLeaderAcks        atomic.Bool               // see leader_acks.go

@@ -130,7 +130,10 @@ func (l *Log) beginTxnIndexRebuild(s *segment, x *index.Txn) (end int64, truncat
 	if !errors.Is(err, index.ErrCorruptTxnIndex) {
 		return -1, 0, err
 	}
-	l.manager.opts.Logger.Warn("transaction index is damaged or out of date, and will be rebuilt", "partition", l.partition, "err", err)
+	if l.reportedTxnIndex != x { // on a full disk the rebuild fails, and each fetch tries again
+		l.reportedTxnIndex = x
+		l.manager.opts.Logger.Warn("transaction index is damaged or out of date, and will be rebuilt", "partition", l.partition, "err", err)
+	}
 	end = l.LogEndOffset()
 	if s == l.segments.Load().active() {
 		if _, err := l.rollLocked(l.Config(), end, end, l.manager.nowMs()); err != nil {
