@@ -118,7 +118,7 @@ func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 				entries = l.storedBounds().appendEntries(entries, tp, (*l.segments.Load())[0].baseOffset)
 				entries = l.appendTxnChecksums(l.appendDenseEntry(entries, offset))
 				entries = l.appendLogStartEntry(l.appendInventory(entries, offset))
-				topicIDs.add(tp.Topic, l.probableTopicID())
+				topicIDs.add(tp.Topic, l.ProbableTopicID())
 			}
 		}
 	}

@@ -115,7 +115,7 @@ func (j *journal) filePath(number int64) string {
 	return filepath.Join(j.path(), strconv.FormatInt(number, 10))
 }
 
-func journalKeyOf(l *Log) journalKey { return journalKey{l.probableTopicID(), l.partition.Partition} }
+func journalKeyOf(l *Log) journalKey { return journalKey{l.ProbableTopicID(), l.partition.Partition} }
 
 // writableFileLocked returns the file to write to. It returns nil if all files are full and still wait for their logs to be synced.
 func (j *journal) writableFileLocked() (*journalFile, error) {

@@ -212,7 +212,7 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 	// nothing yet. Segments that were copied by hand lack the file too, but they come without a topic id, or after a clean shutdown.
 	if len(entries) == 0 && len(r.segments) > 0 {
 		first := r.segments[0].baseOffset
-		wasNeverFlushed := !r.clean && !r.hasEpochs && r.recoveryPoint < first && !l.probableTopicID().IsZero()
+		wasNeverFlushed := !r.clean && !r.hasEpochs && r.recoveryPoint < first && !l.ProbableTopicID().IsZero()
 		knowsStart = wasNeverFlushed || (len(r.journaled) > 0 && r.journaled[0].offset < first)
 	}
 	// After a crash, the epochs may lag behind retention. A file that retention has renamed shows that. It stays until the start has

@@ -281,7 +281,7 @@ func TestJournalOfALogThatHasLostItsTopicID(t *testing.T) {
 	noError(t, disk.Remove(file))
 	l := testManager(t, "/d", func(o *ManagerOptions) { o.FS = disk }).Get(testPartition)
 	if l.LogEndOffset() != 3 || l.MayBeOfAnotherTopic(protocol.UUID{1}) || !l.MayBeOfAnotherTopic(protocol.UUID{2}) {
-		t.Errorf("the log ends at %d, and probably has the id %v", l.LogEndOffset(), l.probableTopicID())
+		t.Errorf("the log ends at %d, and probably has the id %v", l.LogEndOffset(), l.ProbableTopicID())
 	}
 	disk = fsys.disk.Synced()
 	noError(t, disk.MakeUnreadable(file, 0, 1), disk.Remove("/d/"+RecoveryPointCheckpointName))

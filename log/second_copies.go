@@ -38,7 +38,7 @@ func (b *brokenLog) topicID() protocol.UUID {
 	if b.log == nil {
 		return protocol.UUID{}
 	}
-	return b.log.probableTopicID()
+	return b.log.ProbableTopicID()
 }
 
 func (ids topicIDsByName) appendEntries(entries []checkpoint.PartitionOffset) []checkpoint.PartitionOffset {
@@ -89,8 +89,8 @@ func (l *Log) loadTopicID(listed protocol.UUID) error {
 	return nil
 }
 
-// probableTopicID is the log's topic id or, if partition.metadata is lost, the id that the checkpoint has for the log.
-func (l *Log) probableTopicID() protocol.UUID {
+// ProbableTopicID is the log's topic id or, if partition.metadata is lost, the id that the checkpoint has for the log.
+func (l *Log) ProbableTopicID() protocol.UUID {
 	if l.lostTopicID == nil {
 		return l.TopicID()
 	}
@@ -100,5 +100,5 @@ func (l *Log) probableTopicID() protocol.UUID {
 // MayBeOfAnotherTopic is for a log without a topic id. It reports whether the log has lost its partition.metadata, and nothing shows that
 // the file had the given id. The records may then belong to a deleted topic of the same name.
 func (l *Log) MayBeOfAnotherTopic(id protocol.UUID) bool {
-	return l.lostTopicID != nil && l.probableTopicID() != id
+	return l.lostTopicID != nil && l.ProbableTopicID() != id
 }

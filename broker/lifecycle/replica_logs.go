@@ -85,5 +85,6 @@ func describeLog(l *log.Log) metadata.ReplicaLog {
 	if end.Offset < l.LogEndOffset() {
 		end.LeaderEpoch = l.EpochForOffset(end.Offset - 1)
 	}
-	return metadata.ReplicaLog{TopicID: l.TopicID(), Partition: l.Partition().Partition, End: end, IsShort: l.IsShort()}
+	// With no id, a log that has lost its partition.metadata would count as gone, and a shorter one could lead.
+	return metadata.ReplicaLog{TopicID: l.ProbableTopicID(), Partition: l.Partition().Partition, End: end, IsShort: l.IsShort()}
 }
