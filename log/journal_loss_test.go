@@ -201,7 +201,7 @@ func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
 			cut := disk.Synced()
 			tt.fault(t, cut)
 			m, logs = openPartitions(t, cut, 1, options("2"))
-			if !logs[0].IsShort() {
+			if !logs[0].IsShort() || !logs[0].IsEndUnknown() {
 				t.Error("the log counts as complete")
 			}
 			wantHoles(t, logs[0], tt.end, tt.holes...)
@@ -209,9 +209,9 @@ func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
 			if entries, _ := cut.ReadDir("/d"); containsJournal(entries) {
 				t.Errorf("the start has left %v", entries)
 			}
-			m, _ = openPartitions(t, cut.Synced(), 1, options("3"))
-			if len(m.SyncedEpochs()) > 0 {
-				t.Error("after a second start, the log counts as synced")
+			m, logs = openPartitions(t, cut.Synced(), 1, options("3"))
+			if len(m.SyncedEpochs()) > 0 || !logs[0].IsEndUnknown() {
+				t.Error("after a second start, the log counts as synced, or its end as known")
 			}
 			kill(m)
 

@@ -149,7 +149,7 @@ func (r *logLoad) takeJournal() {
 	// If frames are lost together with the page cache, the log may lack acknowledged records of which nothing else knows. So it must not lead
 	// while another replica may be complete. The stored high watermark is seconds old, but makes damage of the lost records below it.
 	if l.location.Load().dir.journal.mayLackRecords && (r.lostMemory || r.failed) {
-		r.journalEnd, l.wasShort = max(r.journalEnd, r.highWatermark), true
+		r.journalEnd, l.wasShort, l.isEndUnknown = max(r.journalEnd, r.highWatermark), true, true
 	}
 }
 

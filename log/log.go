@@ -145,6 +145,7 @@ type Log struct {
 	topicID              [2]atomic.Uint64
 	reportedTxnIndex     *index.Txn                // the last index whose damage was logged; guarded by mu
 	wasShort             bool                      // the start has found a segment missing, or the end of one
+	isEndUnknown         bool                      // it has also lost the evidence of how far it went
 	cutFiles             atomic.Pointer[[]cutFile] // see cut_tail.go
 	hasLeaderAcks        atomic.Bool               // see leader_acks.go
 	lostTopicID          *protocol.UUID            // nil unless the start has found partition.metadata lost; see Log.loadTopicID

@@ -17,6 +17,9 @@ func (l *Log) IntactEnd() int64 {
 // a replica counts as crashed, and should not lead while another one may be complete.
 func (l *Log) IsShort() bool { return l.wasShort || l.IntactEnd() < l.LogEndOffset() }
 
+// IsEndUnknown reports whether a short log may have gone further than its end offset says.
+func (l *Log) IsEndUnknown() bool { return l.isEndUnknown }
+
 // noteLoss is [logLoad.noteHole] for a missing or short segment. A hole that an earlier start has found is no new loss.
 func (r *logLoad) noteLoss(s *segment, from, to int64, cause error) error {
 	l, known := r.log, r.log.damage.Load()

@@ -3,7 +3,6 @@ package log
 import (
 	"errors"
 	"path/filepath"
-	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -61,25 +60,35 @@ func (d *dataDir) forgetUnsyncedAcks() error {
 	return nil
 }
 
+// unknownEndMark is the offset in the entry of a log for which [Log.IsEndUnknown] holds. Other entries have 0.
+const unknownEndMark = 1
+
 // listShortLogs adds the logs that this start has found short to the checkpoint. The start is about to remove the evidence, such as a damaged
-// journal. If the process ended before it has registered, the next one would report those logs as synced, and they could be elected.
+// journal. If the process ended before it has registered, the next one would report those logs as complete, and they could be elected.
+// It also takes over the unknown ends that such a process has listed.
 func (d *dataDir) listShortLogs() error {
-	short := slices.DeleteFunc(d.logs(), func(l *Log) bool { return !l.wasShort })
-	if len(short) == 0 {
-		return nil
-	}
 	file := checkpoint.NewFile(d.manager.opts.FS, d.unsyncedAcksPath())
-	if stored, isVerified, err := file.ReadVerified(); err == nil && isVerified {
-		for _, l := range short {
+	stored, isVerified, err := file.ReadVerified()
+	isUsable, hasShort := err == nil && isVerified, false
+	for _, l := range d.logs() {
+		if isUsable && stored[l.partition] == unknownEndMark {
+			l.wasShort, l.isEndUnknown = true, true
+		}
+		if hasShort = hasShort || l.wasShort; isUsable && l.isEndUnknown {
+			stored[l.partition] = unknownEndMark
+		} else if isUsable && l.wasShort {
 			stored[l.partition] = 0
 		}
-		var entries []checkpoint.PartitionOffset
-		for tp, offset := range stored {
-			entries = append(entries, checkpoint.PartitionOffset{Partition: tp, Offset: offset})
-		}
-		if file.Write(entries) == nil {
-			return nil
-		}
+	}
+	if !hasShort {
+		return nil
+	}
+	var entries []checkpoint.PartitionOffset
+	for tp, offset := range stored {
+		entries = append(entries, checkpoint.PartitionOffset{Partition: tp, Offset: offset})
+	}
+	if isUsable && file.Write(entries) == nil {
+		return nil
 	}
 	return d.forgetUnsyncedAcks()
 }

@@ -58,6 +58,13 @@ func (e *EligibleReplicas) Contains(broker int32) bool {
 	return e != nil && (containsID(e.Leaders, broker) || containsID(e.LastKnown, broker))
 }
 
+// AwaitsReports reports whether the partition has no leader until its other replicas have reported their logs, because the last one in
+// sync may have lost records that they have. Only then is a member of the ISR also last known.
+func (p *Partition) AwaitsReports() bool {
+	return p.Leader == NoLeader && len(p.ISR) == 1 && p.Eligible != nil && len(p.Eligible.LastKnownEnds) > 0 &&
+		containsID(p.Eligible.LastKnown, p.ISR[0])
+}
+
 // In a record, each member of Synced and Bypassed is a further entry behind LastKnownEnds. Its leader epoch is one of these marks,
 // which no log has, and its offset is the broker's id. A program that does not know the marks can read the record. As the controller,
 // it drops them with its first change of the partition. That is needed, because it does not keep them true.
@@ -125,6 +132,8 @@ type ReplicaLog struct {
 	End       LogEnd
 	// IsShort says that the log is known to lack records that it had. It counts as crashed, even if its broker has stopped cleanly.
 	IsShort bool
+	// IsEndUnknown says that a short log has also lost the evidence of how far it went.
+	IsEndUnknown bool
 	// SyncedEpoch is the broker epoch of an earlier process in which the replica has acknowledged only records that it had synced, as
 	// barnabas.durable=on demands. It is 0 if none is known, and in a heartbeat.
 	SyncedEpoch int64

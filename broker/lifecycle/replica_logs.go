@@ -42,7 +42,7 @@ func (n *Node) replicaLogs() []metadata.ReplicaLog {
 			continue
 		}
 		described := describeLog(l)
-		described.SyncedEpoch = syncedEpochs[l]
+		described.SyncedEpoch, described.IsEndUnknown = syncedEpochs[l], l.IsEndUnknown()
 		logs = append(logs, described)
 	}
 	// A log that is left out counts as gone, and a shorter one could then lead. So these count as the longest until the next start.

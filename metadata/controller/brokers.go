@@ -125,7 +125,7 @@ func (c *Controller) replaceIncarnation(m *metadata.Image, broker *metadata.Brok
 			}
 			isIntact, found := logs.find(partitionKey{t.ID, int32(i)})
 			// A crash may have cost nothing, but a short log has certainly lost records. So any other replica in sync is worth the wait.
-			mustYield := found != nil && found.IsShort && len(p.ISR) > 1
+			mustYield := found != nil && found.IsShort && (len(p.ISR) > 1 || found.IsEndUnknown)
 			if p.Leader == metadata.NoLeader && !mustYield && (isIntact || !c.hasBetterReplica(m, p, broker.ID)) {
 				continue // the partition has waited for this broker to come back
 			}

@@ -120,6 +120,7 @@ func (b *partitionChange) loadEligible() {
 		return
 	}
 	b.eligible, b.synced, b.bypassed = e.Leaders, e.Synced, e.Bypassed
+	b.awaitsReports = b.partition.AwaitsReports()
 	for i := range min(len(e.LastKnown), len(e.LastKnownEnds)) {
 		b.lastKnown = append(b.lastKnown, lastKnownReplica{e.LastKnown[i], e.LastKnownEnds[i]})
 	}
@@ -136,7 +137,7 @@ func (b *partitionChange) markIneligible(broker int32) {
 // gone. If the replica is the last one in sync, a better one takes its place.
 func (b *partitionChange) replaceLog(broker int32, l *metadata.ReplicaLog) {
 	previous := b.image.Broker(broker)
-	isSynced := l != nil && previous != nil && b.staysSynced(broker, *l, previous.Epoch)
+	isSynced := l != nil && previous != nil && !b.awaitsReports && b.staysSynced(broker, *l, previous.Epoch)
 	b.markIneligible(broker)
 	b.forgetLastKnown(broker)
 	if isSynced {
@@ -156,10 +157,15 @@ func (b *partitionChange) replaceLog(broker int32, l *metadata.ReplicaLog) {
 	switch {
 	case slices.ContainsFunc(b.eligible, b.mayLead):
 		// The election takes it.
+	case b.awaitsReports:
+		// It has started once more, and still lacks what it had lost.
 	case len(b.eligible) > 0 && mayWait:
 		b.isr = []int32{b.eligible[0]}
 	case len(b.lastKnown) > 0:
 		b.isr = []int32{b.furthestLog()}
+	}
+	if l != nil && l.IsEndUnknown && slices.Equal(b.isr, []int32{broker}) {
+		b.awaitReports()
 	}
 }
 
@@ -236,7 +242,7 @@ func (b *partitionChange) uncleanCandidates() []int32 {
 
 // setEligible sets the lists in a record whose other fields are complete.
 func (b *partitionChange) setEligible(r *metadata.PartitionChangeRecord) {
-	if r.ISR == nil && b.partition.Eligible == nil {
+	if r.ISR == nil && b.partition.Eligible == nil && !b.awaitsReports {
 		return
 	}
 	lists := b.eligibleAfter(b.partition.Merge(r))
@@ -281,7 +287,8 @@ func (b *partitionChange) eligibleAfter(next *metadata.Partition) (lists metadat
 		if isSynced {
 			lists.Synced = append(lists.Synced, r.broker)
 		}
-		if isSynced || (minimum >= 2 && isOutside(r.broker)) {
+		awaitsReports := b.awaitsReports && next.Leader == metadata.NoLeader && next.InISR(r.broker)
+		if isSynced || awaitsReports || (minimum >= 2 && isOutside(r.broker)) {
 			lists.LastKnown = append(lists.LastKnown, r.broker)
 			lists.LastKnownEnds = append(lists.LastKnownEnds, r.end)
 		}

@@ -110,7 +110,7 @@ func (c *Controller) electReported(m *metadata.Image, s *session) (records []met
 	}
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
-			if p.Leader == metadata.NoLeader && p.Eligible != nil && len(p.Eligible.Synced) > 0 {
+			if p.Leader == metadata.NoLeader && p.Eligible != nil && (len(p.Eligible.Synced) > 0 || p.AwaitsReports()) {
 				records = c.newPartitionChange(m, t, int32(i)).appendRecord(records)
 			}
 		}

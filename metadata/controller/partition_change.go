@@ -55,6 +55,8 @@ type partitionChange struct {
 
 	// See majority.go.
 	synced, bypassed []int32
+
+	awaitsReports bool // see unknown_end.go
 }
 
 func (c *Controller) newPartitionChange(m *metadata.Image, t *metadata.Topic, number int32) *partitionChange {
@@ -167,6 +169,11 @@ func (b *partitionChange) applyElection(r *metadata.PartitionChangeRecord) {
 }
 
 func (b *partitionChange) electLeader() (leader int32, unclean bool) {
+	if b.awaitsReports {
+		if id := b.electAfterReports(); id != metadata.NoLeader || b.rule != electUnclean {
+			return id, false
+		}
+	}
 	if b.rule == electPreferred && b.canLeadWell(b.replicas[0]) {
 		return b.replicas[0], false
 	}

@@ -116,6 +116,9 @@ func (w *world) checkPartition(name protocol.TopicPartition, p *metadata.Partiti
 	mayLead := p.ISR
 	if e := p.Eligible; e != nil {
 		listed := slices.Concat(p.ISR, e.Leaders, e.LastKnown)
+		if p.AwaitsReports() {
+			listed = listed[1:]
+		}
 		if !isValidISR(listed, p.Replicas) || len(e.LastKnown) != len(e.LastKnownEnds) || !containsAll(e.LastKnown, e.Synced) {
 			w.t.Fatalf("%s: the lists overlap, or are not of the replicas: %+v, %+v", name, p, e)
 		}
@@ -124,7 +127,7 @@ func (w *world) checkPartition(name protocol.TopicPartition, p *metadata.Partiti
 		}
 		mayLead = slices.Concat(p.ISR, e.Leaders)
 	}
-	if p.Leader == metadata.NoLeader {
+	if p.Leader == metadata.NoLeader && !p.AwaitsReports() {
 		for _, id := range mayLead {
 			if s := w.c.sessions[id]; isActive(w.image, id) && !w.c.hasFailed(id, name) && (s == nil || !s.isInherited) {
 				w.t.Fatalf("%s has no leader while %d could: %+v", name, id, p)

@@ -92,7 +92,7 @@ func findMetadataProblems(image *metadata.Image, starts brokerStarts, now time.T
 	leaderless := 0
 	var topic string // these three variables describe the first partition without a leader
 	var partition int
-	var waitsFor []int32
+	var waiting *metadata.Partition
 	behind := 0
 	var firstBehind protocol.TopicPartition
 	for t := range image.Topics() {
@@ -105,7 +105,7 @@ func findMetadataProblems(image *metadata.Image, starts brokerStarts, now time.T
 			if p.Leader == metadata.NoLeader {
 				leaderless++
 				if leaderless == 1 || t.Name < topic {
-					topic, partition, waitsFor = t.Name, i, p.ISR
+					topic, partition, waiting = t.Name, i, p
 				}
 			} else if len(p.ISR) < len(p.Replicas) && !p.IsReassigning() {
 				behind++
@@ -150,11 +150,15 @@ func findMetadataProblems(image *metadata.Image, starts brokerStarts, now time.T
 			Advice: behindAdvice})
 	}
 	if leaderless > 0 {
+		waitsFor := fmt.Sprintf("its in-sync replicas, on brokers %v", waiting.ISR)
+		if waiting.AwaitsReports() {
+			waitsFor = fmt.Sprintf("all its replicas, on brokers %v, because the last one in sync may have lost records", waiting.Replicas)
+		}
 		found = append(found, incident.Incident{Kind: incident.KindLeaderless,
 			Names: []acl.Resource{acl.Topic(topic)},
 			Headline: fmt.Sprintf("%s no leader, and cannot be read or written",
 				incident.Count(leaderless, "partition has", "partitions have")),
-			Detail: fmt.Sprintf("%s-%d waits for its in-sync replicas, on brokers %v", topic, partition, waitsFor),
+			Detail: fmt.Sprintf("%s-%d waits for %s", topic, partition, waitsFor),
 			Advice: fmt.Sprintf("start one of these brokers, or repair its disk; `barnabas topic describe --unavailable` lists all such partitions. "+
 				"Only if these replicas are lost for good: %s", suggest.Command("barnabas cluster elect %s --unclean", topic))})
 	}
