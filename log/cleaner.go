@@ -40,6 +40,7 @@ type CleanerOptions struct {
 	Rand              func([]byte)                // fills in the secret of the key hash; crypto/rand
 	Logger            *slog.Logger                // by default, output is discarded
 	OnDirFailure      func(dir string, err error) // called for I/O errors in a data directory
+	OnIdle            func()                      // called when no further log is due after a pass
 }
 
 func (o CleanerOptions) withDefaults() CleanerOptions {
@@ -63,6 +64,9 @@ func (o CleanerOptions) withDefaults() CleanerOptions {
 	}
 	if o.OnDirFailure == nil {
 		o.OnDirFailure = func(string, error) {}
+	}
+	if o.OnIdle == nil {
+		o.OnIdle = func() {}
 	}
 	return o
 }
@@ -235,14 +239,20 @@ func (c *Cleaner) Run(ctx context.Context) {
 
 // run is one of Run's goroutines.
 func (c *Cleaner) run(ctx context.Context, backoff time.Duration) {
-	for ctx.Err() == nil {
+	for hasCleaned := false; ctx.Err() == nil; {
 		cleaned, err := c.CleanOnce(ctx)
 		if err != nil && ctx.Err() == nil {
 			c.opts.Logger.Error("compaction failed", "err", err)
 		}
-		if !cleaned || err != nil {
-			_ = pace.Sleep(ctx, backoff) // the loop checks ctx
+		hasCleaned = hasCleaned || cleaned
+		if cleaned && err == nil {
+			continue
 		}
+		if hasCleaned {
+			c.opts.OnIdle()
+		}
+		hasCleaned = false
+		_ = pace.Sleep(ctx, backoff) // the loop checks ctx
 	}
 }
 

@@ -34,7 +34,7 @@ type ManagerOptions struct {
 	ZooKeeper     bool                 // the metadata is in ZooKeeper, so new meta.properties files get version 0
 	IdentifyLater bool                 // meta.properties is written by Identify, not by OpenManager
 	ProducerState *ProducerStateConfig // by default, producer ids expire after a day
-	// Cleaner configures compaction; nil turns it off. The manager sets its Dirs, Logs, FS, Now, ExpiryTime and OnDirFailure,
+	// Cleaner configures compaction; nil turns it off. The manager sets its Dirs, Logs, FS, Now, ExpiryTime, OnDirFailure and OnIdle,
 	// and its Logger if that is nil.
 	Cleaner *CleanerOptions
 
@@ -312,6 +312,7 @@ func (m *Manager) makeCleaner() error {
 		o.Logger = m.opts.Logger
 	}
 	o.FS, o.Now, o.OnDirFailure = m.opts.FS, m.opts.Now, m.FailDir
+	o.OnIdle = m.RunCheckpoint // until then, a start after a crash would not miss a segment of the last log; see segment_inventory.go
 	o.ExpiryTime = m.opts.ExpiryTime
 	c, err := NewCleaner(o)
 	if err != nil {

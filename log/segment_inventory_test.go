@@ -1,6 +1,7 @@
 package log
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -90,6 +91,23 @@ func TestStartNoticesLostSegmentOfCompactedLog(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestIdleCleanerListsTheSegmentsOfItsLastPass(t *testing.T) {
+	d := newCompactedDir(t, "a", "b", "c")
+	d.write("d", "e", "f")
+	ctx, stop := context.WithCancel(t.Context())
+	onIdle := d.m.cleaner.opts.OnIdle
+	d.m.cleaner.opts.OnIdle = func() {
+		onIdle()
+		stop()
+	}
+	d.m.cleaner.Run(ctx)
+	kill(d.m)
+	d.removeSegment(3)
+	if holes := holesOf(d.restart()); !slices.Equal(holes, []OffsetRange{{3, 4}}) {
+		t.Errorf("the holes are %v", holes)
 	}
 }
 
