@@ -23,7 +23,7 @@ const damagedTxnIndexSuffix = txnIndexSuffix + ".damaged"
 // setAsideDamagedTxnIndexes sets damaged transaction indexes aside. They are rebuilt from the batches.
 func (r *logLoad) setAsideDamagedTxnIndexes() error {
 	r.txnsFrom = noTxnsDoubted
-	for _, s := range r.segments {
+	for i, s := range r.segments {
 		if slices.Contains(r.damagedTxnIndexes, s.baseOffset) {
 			r.txnsFrom, r.recovered = min(r.txnsFrom, s.baseOffset), true
 		}
@@ -33,7 +33,10 @@ func (r *logLoad) setAsideDamagedTxnIndexes() error {
 		}
 		err := x.SanityCheck(s.baseOffset)
 		if errors.Is(err, index.ErrCorruptTxnIndex) {
-			r.log.manager.opts.Logger.Warn("transaction index is damaged and will be rebuilt", "partition", r.log.partition, "err", err)
+			// A power cut tears an index that is not synced yet. A warning would make the operator suspect the disk.
+			if isSynced := i+1 < len(r.segments) && r.segments[i+1].baseOffset <= r.recoveryPoint; isSynced || !r.lostMemory {
+				r.log.manager.opts.Logger.Warn("transaction index is damaged and will be rebuilt", "partition", r.log.partition, "err", err)
+			}
 			r.txnsFrom, r.recovered = min(r.txnsFrom, s.baseOffset), true
 			r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.baseOffset)
 			if err = r.log.fs().Rename(x.Path(), s.path(r.dir, damagedTxnIndexSuffix)); err == nil || vfs.IsDiskFull(err) {

@@ -3,10 +3,12 @@ package log
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
@@ -82,6 +84,26 @@ func TestWrongTransactionIndexIsRebuiltBeforeItIsUsed(t *testing.T) {
 					t.Errorf("damage %v, and %d segments after %d", l.Damage(), l.SegmentCount(), segments)
 				}
 			})
+		}
+	}
+}
+
+func TestTornTransactionIndexIsNoDamageAfterAPowerCut(t *testing.T) {
+	for boot, wantsWarning := range map[string]bool{"the same": true, "another": false} {
+		dir := t.TempDir()
+		m := testManager(t, dir, func(o *ManagerOptions) { o.BootID = "the same" })
+		l := testLog(t, m, nil)
+		first := mustAppend(t, l, transactionalBatch(t, 0, 9, 0)).FirstOffset
+		txns := []endedTxn{{9, first, mustEnd(t, l, 9, false).FirstOffset, true}}
+		m.RunProgress()
+		kill(m)
+		noError(t, os.WriteFile(filepath.Join(dir, "t-0", segmentName(0, txnIndexSuffix)), make([]byte, index.AbortedTxnSize), 0o644))
+		var logged strings.Builder
+		m = testManager(t, dir, func(o *ManagerOptions) { o.BootID, o.Logger = boot, slog.New(slog.NewTextHandler(&logged, nil)) })
+		wantAborted(t, boot+" boot", m.Get(testPartition), txns)
+		mustClose(t, m)
+		if strings.Contains(logged.String(), "damaged") != wantsWarning {
+			t.Errorf("in %s boot, the start logs:\n%s", boot, &logged)
 		}
 	}
 }
