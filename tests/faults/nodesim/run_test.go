@@ -126,18 +126,25 @@ func (s simulation) checkReplay(t *testing.T, first uint64, earlier []result) {
 	}
 }
 
-// reached is what the histories of a run must have done between them, so that no check is idle.
-var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from followers", "committed offsets", "committed transactions",
-	"compacted records", "dead letters", "denials in bursts", "end offsets", "failbacks", "finished jobs", "hoarded jobs", "interrupted commands",
-	"power cuts", "repeated commands", "revocations", "saved records", "snapshots of Raft", "undeletes", "uploads",
-	"aborts after offsets", "overlapping acknowledgements", "progress without a quorum", "records lost by unclean elections",
-	"rejections by former coordinators", "repeated batches",
-	"blackouts during a start", "blackouts with unsynced writes to a journal", "records read without an acknowledgement",
-	"damage: flipped bits in headers", "damage: short segments", "damage: zeroed blocks", "damage: records replayed",
-	"damage: unreadable ranges", "damage: emptied segments", "damage: removed files", "damage: emptied files", "damage: unreadable files",
-	"damage: beside aborted batches that only other replicas have", "damage: on all replicas, of uploaded records",
-	"blackouts after which a majority leads", "power cuts with a full journal",
-	"repairs: accepted losses", "repairs: merges", "repairs: processed records given up", "repairs: rehearsals", "repairs: restores"}
+// samples are the kinds of histories in [TestSample].
+var samples = []struct {
+	firstSeed        uint64
+	histories, limit int
+	reached          []string // what they must have done between them, so that no check is idle
+}{
+	{1, 60, 240, []string{"aimed at: WriteTxnMarkers", "assignments", "batches from followers", "committed offsets", "committed transactions",
+		"compacted records", "dead letters", "denials in bursts", "end offsets", "failbacks", "finished jobs", "hoarded jobs", "interrupted commands",
+		"power cuts", "repeated commands", "revocations", "saved records", "snapshots of Raft", "undeletes", "uploads",
+		"aborts after offsets", "overlapping acknowledgements", "progress without a quorum", "records lost by unclean elections",
+		"rejections by former coordinators", "repeated batches"}},
+	{firstRepairSeed, 12, 120, []string{"repairs: accepted losses", "repairs: merges", "repairs: processed records given up", "repairs: rehearsals",
+		"repairs: restores"}},
+	{firstBlackoutSeed, 20, 200, []string{"blackouts during a start", "blackouts with unsynced writes to a journal",
+		"records read without an acknowledgement", "blackouts after which a majority leads", "power cuts with a full journal"}},
+	{firstDamageSeed, 10, 200, []string{"damage: flipped bits in headers", "damage: short segments", "damage: zeroed blocks", "damage: records replayed",
+		"damage: unreadable ranges", "damage: emptied segments", "damage: removed files", "damage: emptied files", "damage: unreadable files",
+		"damage: beside aborted batches that only other replicas have", "damage: on all replicas, of uploaded records"}},
+}
 
 // sumUp logs what the histories have done.
 func sumUp(t *testing.T, results []result) {
@@ -157,25 +164,28 @@ func sumUp(t *testing.T, results []result) {
 
 // TestSample runs the same seeds each time. Each change of the program gives them other histories.
 func TestSample(t *testing.T) {
-	const histories, repairs, blackouts, damages, replays = 60, 12, 20, 10, 10
+	const replays, step = 10, 6
 	s := newSimulation(t, map[string]string{})
-	results := s.runAll(t, 1, histories)
-	s.checkReplay(t, 1, results[:replays])
-	results = slices.Concat(results, s.runAll(t, firstRepairSeed, repairs), s.runAll(t, firstBlackoutSeed, blackouts), s.runAll(t, firstDamageSeed, damages))
-	// Some events are so rare that a change of the program can take them out of the sample by chance. Further histories then follow.
-	const step, lastSeed = 6, 4 * histories
-	for seed := uint64(1 + histories); seed < lastSeed && len(unreached(results)) > 0 && !t.Failed(); seed += step {
-		results = append(results, s.runAll(t, seed, step)...)
+	var results []result
+	for _, sample := range samples {
+		results = append(results, s.runAll(t, sample.firstSeed, sample.histories)...)
+	}
+	s.checkReplay(t, samples[0].firstSeed, results[:replays])
+	// Some events are so rare that a change of the program can take them out of the sample by chance. Further histories of their kind follow.
+	for _, sample := range samples {
+		for done := sample.histories; done < sample.limit && len(unreached(sample.reached, results)) > 0 && !t.Failed(); done += step {
+			results = append(results, s.runAll(t, sample.firstSeed+uint64(done), step)...)
+		}
+		for _, what := range unreached(sample.reached, results) {
+			t.Errorf("no history has %s", what)
+		}
 	}
 	sumUp(t, results)
-	for _, what := range unreached(results) {
-		t.Errorf("no history has %s", what)
-	}
 }
 
-// unreached returns the entries of reached that none of the histories has.
-func unreached(results []result) []string {
-	return slices.DeleteFunc(slices.Clone(reached), func(what string) bool {
+// unreached returns the events that none of the histories has.
+func unreached(events []string, results []result) []string {
+	return slices.DeleteFunc(slices.Clone(events), func(what string) bool {
 		return slices.ContainsFunc(results, func(r result) bool { return r.Counts[what] > 0 })
 	})
 }

@@ -116,11 +116,13 @@ func (m *machine) loseFileOfLog(tp protocol.TopicPartition) {
 }
 
 // loseFileOfDirectory hits a checkpoint or another file of a data directory. A node without its identity stops, so that file is left out.
-// So is one copy of the settings of the last run, because a broker without both deletes no more records.
+// So is one copy of the settings of the last run, because a broker without both deletes no more records. Without syncs, only the progress
+// file shows that a kill was no power cut, after which damage to the newer segments is a torn tail.
 func (m *machine) loseFileOfDirectory() {
 	m.loseOneOf(slices.DeleteFunc(m.filesIn(oneOf(m.site.world.dataDirs()...)), func(name string) bool {
 		spared := []string{".barnabas-protection", ".barnabas-protection-copy"}[m.id%2]
-		return slices.Contains([]string{"meta.properties", log.RecoveryPointCheckpointName, spared}, path.Base(name))
+		isEvidence := !m.site.world.isDurable() && path.Base(name) == ".barnabas-progress"
+		return isEvidence || slices.Contains([]string{"meta.properties", log.RecoveryPointCheckpointName, spared}, path.Base(name))
 	}))
 }
 
