@@ -74,7 +74,8 @@ func (d *dataDir) listShortLogs() error {
 		if isUsable && stored[l.partition] == unknownEndMark {
 			l.wasShort, l.isEndUnknown = true, true
 		}
-		if hasShort = hasShort || l.wasShort; isUsable && l.isEndUnknown {
+		hasShort = hasShort || l.wasShort
+		if isUsable && l.isEndUnknown {
 			stored[l.partition] = unknownEndMark
 		} else if isUsable && l.wasShort {
 			stored[l.partition] = 0

@@ -132,11 +132,11 @@ type ReplicaLog struct {
 	End       LogEnd
 	// IsShort says that the log is known to lack records that it had. It counts as crashed, even if its broker has stopped cleanly.
 	IsShort bool
-	// IsEndUnknown says that a short log has also lost the evidence of how far it went.
-	IsEndUnknown bool
 	// SyncedEpoch is the broker epoch of an earlier process in which the replica has acknowledged only records that it had synced, as
 	// barnabas.durable=on demands. It is 0 if none is known, and in a heartbeat.
 	SyncedEpoch int64
+	// IsEndUnknown says that a short log has also lost the evidence of how far it went.
+	IsEndUnknown bool
 }
 
 // RequiredInSync returns how many replicas of a partition must be in sync for a commit. That is minISR, the value of
