@@ -238,6 +238,9 @@ If the files lack something, or apply would reject them, they are written all th
 				return cmdline.Usagef(prefixWithStar)
 			}
 			if len(args) > 0 {
+				if err := cmdline.CheckNotURL(args[0]); err != nil {
+					return err
+				}
 				if entries, _ := os.ReadDir(args[0]); len(entries) > 0 {
 					return &session.Failure{What: args[0] + " is not empty"}
 				}

@@ -23,10 +23,11 @@ func backupCommand() *command {
 	return &command{
 		name: "backup", args: "DIR [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "save the metadata of a cluster, and the records of chosen topics, in a directory",
 		detail: `
-It saves all topics with their settings, the ACLs, the quotas and the cluster-wide broker settings. For each TOPIC,
-which is a name or a pattern such as 'orders*', it also saves the committed records, their schemas and the consumer
-group offsets. Topics are read at different moments, while clients keep running. Passwords cannot be saved. DIR must be
-new or empty.
+It saves all topics with their settings, the ACLs, the quotas, and the settings of groups and for all brokers. For each
+TOPIC, which is a name or a pattern such as 'orders*', it also saves the committed records, their schemas, and the
+offsets of consumer groups and share groups. Clients keep running. All offsets are read before any record, so after a
+restore an application can repeat the work that it did during the backup. Passwords cannot be saved. DIR must be a new
+or empty directory on this machine.
 
 The exit code is 1 if the backup lacks something, such as a partition that cannot be read, records that retention has
 deleted during the backup, or topics that the user may not see. It waits up to --timeout for an open transaction. Each
@@ -41,6 +42,9 @@ lack is named, and the rest can be restored.`,
 		run: func(e *env, args []string) (err error) {
 			if o.Topics = args[1:]; noRecords != (len(o.Topics) == 0) {
 				return cmdline.Usagef("either name the topics whose records are saved ('*' for all), or give --no-records")
+			}
+			if err := cmdline.CheckNotURL(args[0]); err != nil {
+				return err
 			}
 			if o.Keys, err = key.read(e.Ctx); err != nil {
 				return err
@@ -119,7 +123,8 @@ func writeManifest(w io.Writer, m *backup.Manifest) {
 
 func clusterConfigText(c *backup.ClusterConfig) string {
 	return fmt.Sprintf("%s, %s, %s for all brokers", ops.FormatCount(len(c.ACLs), "ACL"),
-		ops.FormatCount(len(c.Quotas), "quota"), ops.FormatCount(len(c.Settings), "setting"))
+		ops.FormatCount(len(c.Quotas), "quota"), ops.FormatCount(len(c.Settings), "setting")) +
+		textIf(len(c.GroupSettings) > 0, ", settings of "+ops.FormatCount(len(c.GroupSettings), "group"))
 }
 
 // passwordUsersLine returns a line that names the users, or "" if there are none.

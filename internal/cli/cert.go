@@ -48,6 +48,7 @@ type certDir struct {
 
 func (d *certDir) addFlags(f *cmdline.FlagSet) {
 	f.String(&d.dir, "dir", 'd', "DIR", "directory of the certificate files (default: "+defaultCADir+")")
+	f.NotURL()
 	f.Bool(&d.force, "force", 0, "overwrite existing files")
 }
 

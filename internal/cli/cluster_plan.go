@@ -76,6 +76,7 @@ certificates, so it must trust certs/ca.pem of the output directory.`,
 			f.String(&zooKeeperLogin, "zookeeper-login", 0, "FILE", "log in to ZooKeeper by SASL, with the section Client of this JAAS file")
 			f.NotEmpty()
 			f.String(&out, "out", 0, "DIR", "directory to write to (default: "+defaultPlanDir+")")
+			f.NotURL()
 		},
 		run: func(e *env, _ []string) error {
 			nodes, err := parsePlannedHosts(cmdline.SplitList(hosts), cmdline.SplitList(racks))

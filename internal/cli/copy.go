@@ -34,10 +34,11 @@ func copyCommand() *command {
 Each TOPIC is a name or a pattern such as 'orders*'. Topics are created with the same partitions and settings, each
 record keeps its partition, key, headers and timestamp, and schemas keep their ids. Only committed records are copied.
 All of them are read and checked before the first is written. Offsets start at 0 in the copy; with --groups, consumer
-groups resume there at the same records. A target topic that already has records is rejected, unless --append is given.
+groups and share groups resume there at the same records, and get the settings that they lack. A target topic that
+already has records is rejected, unless --append is given. The target's audit topic is left out.
 ` + retentionDetail + `
 The exit code is 1 if the copy lacks something: records behind a transaction that stays open for --timeout, records that
-retention has deleted during the copy, or topics that match a pattern and that the user may not see.
+retention has deleted during the copy, topics that match a pattern and that the user may not see, or a part of a group.
 A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, can skip records in the copy.
   barnabas copy --from prod:9092 --to localhost:9092 'orders*' --since -1d --max 10000`,
 		complete: []string{"topic"},
@@ -53,7 +54,7 @@ A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, ca
 			f.String(&c.since, "since", 0, "TIME", "only records at or after this time (2026-01-31T12:00:00Z, milliseconds, -1h, -1d)")
 			f.NotEmpty()
 			f.Int64(&c.options.Max, "max", 'n', "N", "only the newest N records of each partition, at most")
-			f.Bool(&c.options.Groups, "groups", 0, "copy the committed offsets of consumer groups too")
+			f.Bool(&c.options.Groups, "groups", 0, "copy the offsets and settings of consumer groups and share groups too")
 			f.Bool(&c.options.Append, "append", 0, "write to topics that have records already")
 			f.Bool(&c.options.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in the target")
 			f.Bool(&c.options.InClear, "in-clear", 0, "copy an encrypted topic also to an existing one that is not encrypted")
@@ -145,6 +146,7 @@ func (c *copyFlags) run(e *env) error {
 }
 
 func writeCopyReport(w io.Writer, r *backup.Report) {
+	writeGroupSettings(w, r.GroupSettings)
 	writeSchemas(w, r.Schemas)
 	writeRetention(w, r.Topics)
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS")

@@ -51,6 +51,7 @@ func (m *mirrorFlags) selection(topics []string) mirrorctl.Selection {
 
 func addSaveFlags(f *cmdline.FlagSet, o *mirrorctl.SaveOptions) {
 	f.String(&o.Dir, "save-to", 0, "DIRECTORY", "where to save the records that this cluster gives up")
+	f.NotURL()
 	f.Bool(&o.InClear, "save-in-clear", 0, "save the records of encrypted topics too, although the files are not encrypted")
 }
 

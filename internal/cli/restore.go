@@ -26,8 +26,9 @@ func restoreCommand() *command {
 		detail: `
 Without --execute it checks the backup, asks the cluster, and shows what it would do. Nothing in the cluster is deleted.
 An existing topic keeps its settings. It must be empty or begin with the records of the backup, so an interrupted
-restore goes on when it is run again. Offsets start at 0 again, and consumer groups resume at the same records. Schemas
-keep their ids. If you name topics, ACLs, quotas and broker settings are not restored.
+restore goes on when it is run again. Offsets start at 0 again, and groups resume at the same records. A group
+gets the saved settings that it lacks. Schemas keep their ids. If you name topics, ACLs, quotas, broker settings and the
+settings of other groups are not restored. The cluster's own audit topic is left out; --as restores its records.
 ` + retentionDetail + `
 A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, can skip restored records.`,
 		previews: true,
@@ -50,6 +51,9 @@ A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, ca
 				return cmdline.Usagef("a topic cannot have %d replicas", replicas)
 			case withACLs && (o.NoACLs || len(o.Topics) > 0):
 				return cmdline.Usagef("--acls cannot be combined with --no-acls or with topics")
+			}
+			if err := cmdline.CheckNotURL(args[0]); err != nil {
+				return err
 			}
 			if o.Keys, err = key.read(e.Ctx); err != nil {
 				return err
@@ -83,7 +87,7 @@ func (e *env) restore(plan *backup.Plan, withACLs bool) error {
 	}
 	if !e.execute || unconfirmed != nil {
 		shown := e.showChange(plan.Report, func(w io.Writer) { writeRestoreReport(w, &plan.Report, "would restore") }, unconfirmed == nil)
-		return errors.Join(shown, unconfirmed)
+		return errors.Join(shown, unconfirmed, backupFailure(backup.IncompleteError("the restore would lack", plan.Lacks)))
 	}
 	done, err := plan.Execute(e.Ctx)
 	e.printWarnings(done.Warnings)
@@ -92,7 +96,8 @@ func (e *env) restore(plan *backup.Plan, withACLs bool) error {
 		verb = "restored only"
 		defer fmt.Fprintln(e.Stderr, "barnabas: the restore is not complete; the same command goes on where it has stopped")
 	}
-	return errors.Join(e.show(done, func(w io.Writer) { writeRestoreReport(w, &done, verb) }), backupFailure(err))
+	shown := e.show(done, func(w io.Writer) { writeRestoreReport(w, &done, verb) })
+	return errors.Join(shown, backupFailure(errors.Join(err, backup.IncompleteError("the restore lacks", plan.Lacks))))
 }
 
 // writeRestoreReport prints each change of a restore, and a summary that begins with the verb.
@@ -116,6 +121,7 @@ func writeRestoreReport(w io.Writer, r *backup.Report, verb string) {
 	for _, key := range slices.Sorted(maps.Keys(r.Settings)) {
 		printLine(w, "setting: %s=%s", key, r.Settings[key])
 	}
+	writeGroupSettings(w, r.GroupSettings)
 	writeSchemas(w, r.Schemas)
 	writeRetention(w, r.Topics)
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS", "NOTE")
@@ -132,6 +138,14 @@ func writeRestoreReport(w io.Writer, r *backup.Report, verb string) {
 	printLine(w, "%s %s; %s, %s, %s", verb, ops.FormatCount(records, "record"), ops.FormatCount(created, "new topic"),
 		ops.FormatCount(len(r.Schemas), "schema"), clusterConfigText(&r.ClusterConfig))
 	fmt.Fprint(w, passwordUsersLine(r.Users))
+}
+
+func writeGroupSettings(w io.Writer, byGroup map[string]map[string]string) {
+	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
+		for _, key := range slices.Sorted(maps.Keys(byGroup[group])) {
+			printLine(w, "setting of group %s: %s=%s", group, key, byGroup[group][key])
+		}
+	}
 }
 
 func writeSchemas(w io.Writer, schemas []backup.Schema) {

@@ -46,6 +46,7 @@ the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the top
 			f.NotEmpty()
 			f.Bool(&o.acceptLoss, "accept-loss", 0, "also if a partition may lack records")
 			f.String(&o.mergeDir, "merge", 0, "DIR", "replace a topic that has taken the name, save its records in DIR, and append those that the plan names")
+			f.NotURL()
 			f.NotEmpty()
 			f.Add("partitioner", 0, "NAME", "how the producers choose the partition of a key, if the two topics differ in partitions", func(s string) (err error) {
 				o.partitioner, err = replay.ParsePartitioner(s)

@@ -57,7 +57,9 @@ func save(t *testing.T, c *Cluster, topics ...string) *os.Root {
 func offsetsOf(t *testing.T, c *Cluster, name string) []Offset {
 	t.Helper()
 	topic := &Topic{Name: name}
-	must(t, new(offsetReader).read(t.Context(), c, topic)[0])
+	lacks, _ := c.readOffsets(t.Context(), []*Topic{topic})
+	must(t, IncompleteError("the test lacks", lacks))
+	must(t, c.addEndsTo(t.Context(), []*Topic{topic})[0])
 	return topic.Offsets
 }
 

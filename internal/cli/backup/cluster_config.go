@@ -19,6 +19,8 @@ type ClusterConfig struct {
 	ACLs     []ACL             `json:"acls"`
 	Quotas   []Quota           `json:"quotas"`
 	Users    []User            `json:"users"` // never restored: brokers do not return passwords
+	// GroupSettings has the settings that are set for a group itself, by group.
+	GroupSettings map[string]map[string]string `json:"groupSettings,omitempty"`
 }
 
 // A backup stores these as JSON, so their fields must not change.
@@ -144,11 +146,15 @@ func (c *Cluster) setQuotas(ctx context.Context, quotas []Quota, validateOnly bo
 
 // setBrokerDefaults changes settings for all brokers, or with validateOnly asks whether the cluster would.
 func (c *Cluster) setBrokerDefaults(ctx context.Context, settings map[string]string, validateOnly bool) error {
-	edit := ops.ConfigEdit{Kind: kmsg.ConfigResourceTypeBroker}
+	return c.alterSettings(ctx, editThatSets(kmsg.ConfigResourceTypeBroker, "", settings), validateOnly)
+}
+
+func editThatSets(kind kmsg.ConfigResourceType, name string, settings map[string]string) ops.ConfigEdit {
+	edit := ops.ConfigEdit{Kind: kind, Name: name}
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		edit.Changes = append(edit.Changes, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: key, Value: new(settings[key])})
 	}
-	return c.alterSettings(ctx, edit, validateOnly)
+	return edit
 }
 
 func (c *Cluster) alterSettings(ctx context.Context, edit ops.ConfigEdit, validateOnly bool) error {
@@ -161,7 +167,9 @@ func (c *Cluster) alterSettings(ctx context.Context, edit ops.ConfigEdit, valida
 }
 
 // checkKeepsRecords returns an error if new settings for all brokers would let the cluster delete records that it keeps now.
-func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]string) error {
+//
+// The audit topic has records even in a new cluster. So it counts only if the settings would delete some of them at once.
+func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]string, auditTopic string) error {
 	all, err := c.metadata(ctx)
 	names := nonInternalTopics(all.Topics)
 	if err != nil || len(names) == 0 || len(defaults) == 0 {
@@ -181,6 +189,9 @@ func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]str
 			key := "log." + config.Key
 			value, isSet := defaults[key]
 			if !isSet || config.Source == kmsg.ConfigSourceDynamicTopicConfig || !ops.CanLoseRecords(config.Key, value, config.MaybeValue()) {
+				continue
+			}
+			if d.Name == auditTopic && c.keepsPresentRecords(ctx, d.Name, config.Key, value) {
 				continue
 			}
 			ends, err := c.listPartitionOffsets(ctx, d.Name, c.admin().ListEndOffsets)

@@ -20,7 +20,7 @@ type CopyOptions struct {
 	Topics    []string  // names or patterns
 	Since     time.Time // copy from the first record at or after this time; zero for all
 	Max       int64     // copy at most this many of the newest records of each partition; negative for all
-	Groups    bool      // copy the offsets of groups too
+	Groups    bool      // copy the offsets of groups too, and the settings of these groups
 	Append    bool      // write to topics that have records
 	Replicas  int16     // the replication factor of new topics; -1 for the target's default
 	NoSchemas bool      // neither check nor import schemas
@@ -52,19 +52,31 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	if err != nil {
 		return nil, err
 	}
+	p := &Plan{target: target, retention: options.Retention}
+	if audit := target.auditTopic(ctx, there.Topics, names); slices.Contains(names, audit) {
+		if err := p.leaveOutAuditTopic(audit, options.Topics, ""); err != nil {
+			return nil, err
+		}
+		names = slices.DeleteFunc(names, func(name string) bool { return name == audit })
+	}
 	described, err := source.describeTopics(ctx, here.Topics, names)
 	if err = cmp.Or(err, described.err()); err != nil {
 		return nil, err
 	}
-	p := &Plan{target: target, retention: options.Retention}
 	p.copied = &copySource{cluster: source, lacks: &p.Lacks, ranges: map[string][]records.Range{}, isLimited: options.Max >= 0}
-	p.Warnings = described.warnings
+	p.Warnings = append(p.Warnings, described.warnings...)
 	if p.Lacks, err = source.hiddenTopics(ctx, options.Topics); err != nil {
 		return nil, err
 	}
 	var topics []*Topic
 	for i := range described.topics {
 		topics = append(topics, &described.topics[i])
+	}
+	var groupSettings map[string]map[string]string
+	if options.Groups {
+		if groupSettings, err = p.readGroups(ctx, source, topics); err != nil {
+			return nil, err
+		}
 	}
 	var transfers []*transfer
 	for _, set := range source.setsToRead(ctx, withSchemasLast(topics)) {
@@ -75,6 +87,10 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 		transfers = append(transfers, scanned...)
 		source.noteTopics("read", len(transfers), len(topics))
 	}
+	if lacks := source.rewindInRecreated(ctx, here.Topics, topics); len(lacks) > 0 {
+		return nil, IncompleteError("the copy would lack", lacks)
+	}
+	p.addGroupSettings(ctx, groupSettings)
 	if err := p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas); err != nil {
 		return nil, err
 	}
@@ -85,25 +101,37 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	return p, nil
 }
 
+// readGroups reads the offsets of groups into the topics of a copy, and returns the settings of these groups.
+func (p *Plan) readGroups(ctx context.Context, source *Cluster, topics []*Topic) (map[string]map[string]string, error) {
+	topics = slices.DeleteFunc(slices.Clone(topics), func(t *Topic) bool { return t.Name == metadata.SchemasTopic })
+	lacks, warnings := source.readOffsets(ctx, topics)
+	if len(lacks) > 0 {
+		return nil, IncompleteError("the copy would lack", lacks)
+	}
+	var offsets []Offset
+	for _, t := range topics {
+		offsets = append(offsets, t.Offsets...)
+	}
+	settings, unread := source.groupSettings(ctx, groupsOf(offsets))
+	p.Warnings, p.Lacks = append(p.Warnings, warnings...), append(p.Lacks, lacksOfSettings(unread)...)
+	return settings, nil
+}
+
 // copySource reads the topics of a copy.
 type copySource struct {
 	cluster   *Cluster
-	lacks     *[]Lack // those of the plan
-	offsets   offsetReader
+	lacks     *[]Lack                    // those of the plan
 	ranges    map[string][]records.Range // by topic and partition: what is to be copied
 	isLimited bool                       // only the newest records are wanted
 }
 
-// scan reads a set of topics with their offsets and schemas, and returns a transfer for each.
+// scan reads a set of topics with their schemas, and returns a transfer for each.
 func (s *copySource) scan(ctx context.Context, topics []*Topic, options CopyOptions) (transfers []*transfer, _ error) {
 	if topics[0].Name == metadata.SchemasTopic { // it is alone in its set
 		options = CopyOptions{Max: -1, Replicas: options.Replicas}
 	}
-	if options.Groups {
-		errs := s.offsets.read(ctx, s.cluster, topics...)
-		if err := cmp.Or(cmp.Or(errs...), IncompleteError("the copy would lack", s.offsets.lacks)); err != nil {
-			return nil, err
-		}
+	if err := cmp.Or(s.cluster.addEndsTo(ctx, topics)...); err != nil {
+		return nil, err
 	}
 	byTopic := map[string]*transfer{}
 	for i, found := range s.cluster.committedRangesOf(ctx, namesOf(topics), options.Since, s.cluster.Timeout) {

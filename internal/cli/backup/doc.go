@@ -8,7 +8,8 @@
 // Small topics are read and written in sets, which share their round trips; see sets.go.
 //
 // A record keeps its partition, key, value, headers and timestamp, and a schema keeps its id. Offsets begin at 0 again. The committed
-// offsets of groups are translated, so that the groups resume at the same records.
+// offsets of groups and the start offsets of share groups are read before any record. They are translated, so that the groups resume at
+// the same records.
 //
 // A new topic gets the retention that it had in the source. There is no plan if the target would delete records at once; see
 // [RetentionOptions]. A backup or a copy that leaves something out goes on with the rest, and has a [Lack] for it.

@@ -4,18 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
-// Offset is the offset that a group has committed in a partition of a topic.
+// Offset is the offset that a group has committed in a partition of a topic, or the start offset of a share group there.
 type Offset struct {
 	Group     string `json:"group"`
 	Partition int32  `json:"partition"`
@@ -23,7 +24,19 @@ type Offset struct {
 	Metadata  string `json:"metadata,omitempty"` // Kafka Streams, for one, keeps its stream time here
 	// End is the partition's high watermark just after the offset was read, if there is metadata. That may name any offset below.
 	End int64 `json:"end,omitempty"`
+	// IsShare marks a share group. The records that it has finished after its start offset are not saved, and are delivered again.
+	IsShare bool `json:"share,omitempty"`
 }
+
+// group returns the group of the offset, as package ops needs it.
+func (o Offset) group() ops.Group {
+	if o.IsShare {
+		return ops.Group{ID: o.Group, Type: ops.ShareGroup}
+	}
+	return ops.Group{ID: o.Group}
+}
+
+func isShareGroup(g kadm.ListedGroup) bool { return g.ProtocolType == ops.ShareGroup }
 
 func (c *Cluster) listGroups(ctx context.Context) (kadm.ListedGroups, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
@@ -39,76 +52,6 @@ func (c *Cluster) checkCoordinators(ctx context.Context) error {
 	return ops.CheckCoordinators(ctx, c.admin().AsClient())
 }
 
-// offsetReader reads the offsets of all groups in one set of topics after another. It asks all groups only once, because the work
-// would otherwise grow with the product of topics and groups. So it misses a group that has its first offset in a topic later.
-type offsetReader struct {
-	groupsByTopic map[string][]string // nil before the first read
-	lacks         []Lack              // the groups that could not be listed or asked, whose topics are therefore not known
-}
-
-// read sets the present offsets in some topics, and returns the error of each topic. Callers read them before the records, so that
-// a group may read a record twice in the target, but never skips one.
-func (r *offsetReader) read(ctx context.Context, source *Cluster, topics ...*Topic) []error {
-	if r.groupsByTopic == nil {
-		r.findGroups(ctx, source)
-	}
-	var groups []string
-	for _, t := range topics {
-		groups = append(groups, r.groupsByTopic[t.Name]...)
-	}
-	slices.Sort(groups)
-	fetched := source.fetchAllOffsets(ctx, slices.Compact(groups))
-	errs := make([]error, len(topics))
-	for i, t := range topics {
-		t.Offsets, errs[i] = offsetsIn(t.Name, r.groupsByTopic[t.Name], fetched)
-	}
-	if !slices.ContainsFunc(topics, hasMetadata) {
-		return errs
-	}
-	ends := source.listTopics(ctx, namesOf(topics), source.admin().ListEndOffsets)
-	for i, t := range topics {
-		if hasMetadata(t) {
-			errs[i] = t.addEnds(ends)
-		}
-		if errs[i] != nil {
-			t.Offsets = nil
-		}
-	}
-	return errs
-}
-
-func (c *Cluster) fetchAllOffsets(ctx context.Context, groups []string) kadm.FetchOffsetsResponses {
-	if len(groups) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	return c.admin().FetchManyOffsets(ctx, groups...)
-}
-
-// findGroups finds the groups that have offsets in each topic.
-func (r *offsetReader) findGroups(ctx context.Context, source *Cluster) {
-	r.groupsByTopic = map[string][]string{}
-	groups, err := source.listGroups(ctx) // with an error, it has the groups of the brokers that have responded
-	if err == nil {
-		err = source.checkCoordinators(ctx)
-	}
-	if err != nil {
-		r.lacks = append(r.lacks, newLack("", "the offsets of groups that could not be listed", err))
-	}
-	fetched := source.fetchAllOffsets(ctx, groups.Groups())
-	for _, group := range slices.Sorted(maps.Keys(fetched)) {
-		resp := fetched[group]
-		if resp.Err != nil && !errors.Is(resp.Err, kerr.GroupIDNotFound) {
-			r.lacks = append(r.lacks, newLack("", "the offsets of group "+group, resp.Err))
-			continue
-		}
-		for topic := range resp.Fetched {
-			r.groupsByTopic[topic] = append(r.groupsByTopic[topic], group)
-		}
-	}
-}
-
 // groupsOf returns the groups that have these offsets, sorted.
 func groupsOf(offsets []Offset) (groups []string) {
 	for _, o := range offsets {
@@ -118,76 +61,57 @@ func groupsOf(offsets []Offset) (groups []string) {
 	return slices.Compact(groups)
 }
 
-// committedOffsets returns the offsets of some groups in a topic that has the given number of partitions. It asks only for these,
-// because it is called for each topic, and a group can have offsets in thousands of others.
-func (c *Cluster) committedOffsets(ctx context.Context, topic string, partitions int32, groups ...string) ([]Offset, error) {
-	if len(groups) == 0 {
-		return nil, nil
+// presentOffsets returns the offsets that the groups of some others now have in a topic with the given number of partitions. It asks only
+// for these, because it is called for each topic, and a group can have offsets in thousands of others.
+func (c *Cluster) presentOffsets(ctx context.Context, topic string, partitions int32, others []Offset) (offsets []Offset, _ error) {
+	byID := map[string]ops.Group{}
+	for _, o := range others {
+		byID[o.Group] = o.group()
+	}
+	var groups []ops.Group
+	for _, id := range groupsOf(others) {
+		groups = append(groups, byID[id])
+	}
+	var numbers []int32
+	for p := range partitions {
+		numbers = append(numbers, p)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	asked := kmsg.OffsetFetchRequestGroupTopic{Topic: topic}
-	for p := range partitions {
-		asked.Partitions = append(asked.Partitions, p)
-	}
-	req := kmsg.NewPtrOffsetFetchRequest()
-	for _, id := range groups {
-		g := kmsg.NewOffsetFetchRequestGroup()
-		g.Group, g.Topics = id, []kmsg.OffsetFetchRequestGroupTopic{asked}
-		req.Groups = append(req.Groups, g)
-	}
-	resp, err := req.RequestWith(ctx, c.Client)
-	if err != nil {
-		return nil, wrapError(err, "cannot read the offsets of groups in %s", topic)
-	}
-	fetched := kadm.FetchOffsetsResponses{}
-	for _, g := range resp.Groups {
-		var all kadm.OffsetResponses
-		for _, t := range g.Topics {
-			for _, p := range t.Partitions {
-				o := kadm.Offset{Topic: topic, Partition: p.Partition, At: p.Offset, Metadata: *cmp.Or(p.Metadata, new(""))}
-				all.Add(kadm.OffsetResponse{Offset: o, Err: kerr.ErrorForCode(p.ErrorCode)})
+	for _, g := range ops.FetchOffsetsIn(ctx, c.admin().AsClient(), map[string][]int32{topic: numbers}, groups...) {
+		if g.Err != nil && !errors.Is(g.Err, kerr.GroupIDNotFound) {
+			return nil, g.Err
+		}
+		for _, p := range g.Positions {
+			if p.Err != nil {
+				return nil, wrapError(p.Err, "cannot read the offset of group %s in %s", g.Group.ID, p.TopicPartition)
 			}
-		}
-		fetched[g.Group] = kadm.FetchOffsetsResponse{Fetched: all, Err: kerr.ErrorForCode(g.ErrorCode)}
-	}
-	return offsetsIn(topic, groups, fetched)
-}
-
-// offsetsIn picks the offsets of some groups in one topic, and sorts them by group and partition.
-func offsetsIn(topic string, groups []string, fetched kadm.FetchOffsetsResponses) (offsets []Offset, _ error) {
-	for _, group := range groups {
-		resp, isFetched := fetched[group]
-		if !isFetched {
-			return nil, &Error{What: "cannot read the offsets of group " + group, Why: "the response lacks the group"}
-		}
-		if resp.Err != nil && !errors.Is(resp.Err, kerr.GroupIDNotFound) {
-			return nil, wrapError(resp.Err, "cannot read the offsets of group %s", group)
-		}
-		for _, o := range resp.Fetched[topic] {
-			if o.Err != nil {
-				return nil, wrapError(o.Err, "cannot read the offset of group %s in %s-%d", group, topic, o.Partition)
-			}
-			if o.At >= 0 {
-				offsets = append(offsets, Offset{Group: group, Partition: o.Partition, Offset: o.At, Metadata: o.Metadata})
+			if p.Committed >= 0 {
+				offsets = append(offsets, offsetAt(g.Group, p))
 			}
 		}
 	}
-	slices.SortFunc(offsets, func(a, b Offset) int {
-		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Partition, b.Partition))
-	})
 	return offsets, nil
 }
 
-// checkGroupsEmpty returns an error if a group whose offsets are to be committed has members.
-func checkGroupsEmpty(t *Topic, listGroups func() (kadm.ListedGroups, error)) error {
+func offsetAt(g *ops.Group, p ops.Position) Offset {
+	return Offset{Group: g.ID, Partition: p.Partition, Offset: p.Committed, Metadata: p.Metadata, IsShare: g.Type == ops.ShareGroup}
+}
+
+// checkGroups returns an error if a group whose offsets are to be set has members, or is of a type that has no such offsets.
+func checkGroups(t *Topic, listGroups func() (kadm.ListedGroups, error)) error {
 	if len(t.Offsets) == 0 {
 		return nil
 	}
 	groups, err := listGroups()
 	for _, o := range t.Offsets {
-		if g, known := groups[o.Group]; known && g.State != "Empty" && g.State != "Dead" && g.State != "" {
+		switch g, known := groups[o.Group]; {
+		case !known || g.State == "Dead":
+		case g.State != "Empty" && g.State != "":
 			return &Error{What: "cannot set offsets in " + t.Name, Why: "group " + o.Group + " has members", Advice: "Stop the group's consumers first."}
+		case isShareGroup(g) != o.IsShare:
+			return &Error{What: "cannot set offsets in " + t.Name, Why: "group " + o.Group + " is a share group in only one of the two clusters",
+				Advice: "Delete the group in the target first."}
 		}
 	}
 	return err
@@ -201,7 +125,7 @@ func (c *Cluster) holdAtUnreadRecords(ctx context.Context, topic string, bases [
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := c.committedOffsets(ctx, topic, int32(len(bases)), groupsOf(positions)...)
+	offsets, err := c.presentOffsets(ctx, topic, int32(len(bases)), positions)
 	if err != nil {
 		return nil, err
 	}
@@ -219,7 +143,7 @@ func (c *Cluster) holdAtUnreadRecords(ctx context.Context, topic string, bases [
 			if firstUnread != own.Offset && mayNameOffsets(own.Metadata) {
 				own.Metadata = ""
 			}
-			positions[i] = Offset{Group: o.Group, Partition: o.Partition, Offset: firstUnread, Metadata: own.Metadata}
+			positions[i] = Offset{Group: o.Group, Partition: o.Partition, Offset: firstUnread, Metadata: own.Metadata, IsShare: o.IsShare}
 			groups = append(groups, o.Group)
 		}
 	}
@@ -229,25 +153,48 @@ func (c *Cluster) holdAtUnreadRecords(ctx context.Context, topic string, bases [
 
 // commitOffsets commits offsets, and returns for how many groups it has done so.
 func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Offset) (groups int, err error) {
-	byGroup := map[string]kadm.Offsets{}
+	byGroup, isShare := map[string]kadm.Offsets{}, map[string]bool{}
 	for _, o := range offsets {
 		all := byGroup[o.Group]
 		all.Add(kadm.Offset{Topic: topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1, Metadata: o.Metadata})
-		byGroup[o.Group] = all
+		byGroup[o.Group], isShare[o.Group] = all, o.IsShare
 	}
 	var committed atomic.Int64
 	names := groupsOf(offsets)
 	errs := make([]error, len(names))
 	ops.Concurrently(names, func(i int, group string) error {
-		limited, cancel := context.WithTimeout(ctx, c.Timeout)
-		defer cancel()
-		errs[i] = c.admin().CommitWithMetadata(limited, group, topic, byGroup[group][topic])
+		if isShare[group] {
+			errs[i] = c.setStartOffsets(ctx, group, topic, byGroup[group][topic])
+		} else {
+			limited, cancel := context.WithTimeout(ctx, c.Timeout)
+			defer cancel()
+			errs[i] = c.admin().CommitWithMetadata(limited, group, topic, byGroup[group][topic])
+		}
 		if errs[i] == nil {
 			committed.Add(1)
 		}
 		return nil // the other groups still need their offsets
 	})
 	return int(committed.Load()), errors.Join(errs...)
+}
+
+// setStartOffsets sets the start offsets of a share group in one topic.
+//
+// A coordinator rejects a change of a share group while another one is under way, so the topics of a group take turns. The first change in a
+// cluster creates the topic for the states of share groups, and fails until that has leaders. So errors that can pass are retried.
+func (c *Cluster) setStartOffsets(ctx context.Context, group, topic string, byPartition map[int32]kadm.Offset) error {
+	const retryPause = 100 * time.Millisecond
+	turn, _ := c.shareTurns.LoadOrStore(group, new(sync.Mutex))
+	turn.(*sync.Mutex).Lock()
+	defer turn.(*sync.Mutex).Unlock()
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	for {
+		err := c.admin().SetStartOffsets(ctx, group, topic, byPartition)
+		if !kerr.IsRetriable(err) || pace.Sleep(ctx, retryPause) != nil {
+			return err
+		}
+	}
 }
 
 // Groups returns the number of groups that have offsets in the topic.

@@ -61,8 +61,7 @@ func TestGroupsWithoutCoordinatorAreALack(t *testing.T) {
 	must(t, err)
 	brokers[2].Stop()
 	testkit.Eventually(t, "the groups of broker 3 are reported as lacking", func() bool {
-		var r offsetReader
-		r.findGroups(t.Context(), c)
-		return slices.ContainsFunc(r.lacks, func(l Lack) bool { return strings.Contains(l.Why, "no coordinator until the return of broker 3") })
+		lacks, _ := c.readOffsets(t.Context(), []*Topic{{Name: "orders"}})
+		return slices.ContainsFunc(lacks, func(l Lack) bool { return strings.Contains(l.Why, "no coordinator until the return of broker 3") })
 	})
 }

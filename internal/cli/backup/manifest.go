@@ -25,8 +25,9 @@ const (
 	// manifestName is the file that describes a backup. It is written last, so a backup without it is incomplete.
 	manifestName = "backup.json"
 	// manifestVersion is the version of the format. Version 1 had no schemas and no metadata of offsets, and version 2 had no inherited
-	// settings and no lacks. The number 3 is sealedVersion: the encrypted form, which can hold a manifest of any version.
-	manifestVersion = 4
+	// settings and no lacks. The number 3 is sealedVersion: the encrypted form, which can hold a manifest of any version. Version 4 had no
+	// share groups and no settings of groups.
+	manifestVersion = 5
 	// maxManifestBytes is enough for ten million offsets of groups.
 	maxManifestBytes = 2<<30 - 1
 	// maxLineBytes is enough for the largest record, if each of its bytes needs an escape.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"slices"
@@ -14,12 +15,31 @@ func hasMetadata(t *Topic) bool {
 	return slices.ContainsFunc(t.Offsets, func(o Offset) bool { return o.Metadata != "" })
 }
 
+// addEndsTo calls addEnds for the topics that need it, and returns the error of each topic. A topic with an error loses its offsets.
+func (c *Cluster) addEndsTo(ctx context.Context, topics []*Topic) []error {
+	errs := make([]error, len(topics))
+	if !slices.ContainsFunc(topics, hasMetadata) {
+		return errs
+	}
+	ends := c.listTopics(ctx, namesOf(topics), c.admin().ListEndOffsets)
+	for i, t := range topics {
+		if hasMetadata(t) {
+			errs[i] = t.addEnds(ends)
+		}
+		if errs[i] != nil {
+			t.Offsets = nil
+		}
+	}
+	return errs
+}
+
 // addEnds sets End in the offsets that have metadata. The ends are listed after the offsets were read, and before the records are.
 func (t *Topic) addEnds(listed listing) error {
 	ends, err := listed.of(t.Name)
 	if err != nil {
 		return err
 	}
+	t.Offsets = slices.Clone(t.Offsets) // a topic that is saved once more begins with the offsets as they were read
 	for i, o := range t.Offsets {
 		switch {
 		case o.Metadata == "" || int(o.Partition) >= len(ends):

@@ -100,7 +100,7 @@ func TestMetadataOfOffsetGoesWhenRecordsGetOtherOffsets(t *testing.T) {
 			if topic == tt.keptIn {
 				want[0].Metadata = "finished"
 			}
-			got, err := target.committedOffsets(t.Context(), topic, 1, "parallel", "streams")
+			got, err := target.presentOffsets(t.Context(), topic, 1, []Offset{{Group: "parallel"}, {Group: "streams"}})
 			must(t, err)
 			if fmt.Sprint(got) != fmt.Sprint(want) {
 				t.Errorf("%s, topic %s: %v, want %v", tt.name, topic, got, want)

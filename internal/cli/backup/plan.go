@@ -22,7 +22,7 @@ import (
 type Report struct {
 	Topics        []TopicReport `json:"topics"`
 	Schemas       []Schema      `json:"schemas"` // the versions that the target's registry lacks
-	ClusterConfig               // the ACLs that the target lacks, and all quotas and settings
+	ClusterConfig               // the ACLs and settings of groups that the target lacks, and all quotas and settings of brokers
 	Warnings      []string      `json:"-"`
 	IsComplete    bool          `json:"-"` // Execute has written everything; it can still have returned an error
 }
@@ -46,7 +46,7 @@ type TopicReport struct {
 // Plan is a restore or a copy that has passed its checks. Its Report says what [Plan.Execute] is to do.
 type Plan struct {
 	Report
-	// Lacks has what a copy leaves out. Execute can add more.
+	// Lacks has what a copy leaves out, and what the target of a restore cannot take. Execute can add more.
 	Lacks     []Lack
 	target    *Cluster
 	retention RetentionOptions
@@ -68,6 +68,7 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 		transfers = slices.Concat(transfers[i:i+1], transfers[:i], transfers[i+1:])
 		p.checksSchemasLate = keepSchemas && transfers[0].summary.records > 0
 	}
+	p.leaveOutUnsupportedShareGroups(ctx, transfers)
 	p.Topics = []TopicReport{}
 	listGroups := sync.OnceValues(func() (kadm.ListedGroups, error) { return p.target.listGroups(ctx) })
 	var missing [][]Schema // by transfer
@@ -121,6 +122,25 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 	return errors.Join(losses...)
 }
 
+// leaveOutUnsupportedShareGroups turns the offsets of share groups into lacks if the target has no share groups. The records are still wanted.
+func (p *Plan) leaveOutUnsupportedShareGroups(ctx context.Context, transfers []*transfer) {
+	var shared []Offset
+	for _, t := range transfers {
+		shared = append(shared, slices.DeleteFunc(slices.Clone(t.Offsets), func(o Offset) bool { return !o.IsShare })...)
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.target.Timeout)
+	defer cancel()
+	if len(shared) == 0 || !p.target.admin().LacksShareGroups(ctx, shared[0].Group) {
+		return
+	}
+	for _, t := range transfers {
+		t.Offsets = slices.DeleteFunc(t.Offsets, func(o Offset) bool { return o.IsShare })
+	}
+	for _, group := range groupsOf(shared) {
+		p.Lacks = append(p.Lacks, Lack{What: "the offsets of share group " + group, Why: "the target has no share groups"})
+	}
+}
+
 // Execute changes the target cluster, and may be called once. The report says what it has done, also with an error, and has
 // only the warnings that are new.
 //
@@ -147,6 +167,9 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 	defaults := maps.Clone(p.Settings)
 	delete(defaults, tenant.RulesKey)
 	if err := p.target.setBrokerDefaults(ctx, defaults, false); err != nil {
+		return done, err
+	}
+	if err := ops.JoinErrors(p.target.setGroupSettings(ctx, p.GroupSettings, false)); err != nil {
 		return done, err
 	}
 	done.ClusterConfig = p.ClusterConfig

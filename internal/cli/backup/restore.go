@@ -25,7 +25,7 @@ type RestoreOptions struct {
 // must stay open until the plan has been executed.
 //
 // A topic that exists keeps its settings. It must have no records, or begin with those of the backup; the plan then adds the
-// rest, and leaves offsets alone that groups have committed.
+// rest, and leaves offsets alone that groups have committed. A group keeps the settings that it has, and gets the others.
 func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options RestoreOptions) (*Plan, error) {
 	m, err := readManifest(dir, options.Keys)
 	if err != nil {
@@ -37,8 +37,29 @@ func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options Res
 	}
 	p := &Plan{target: target, retention: options.Retention}
 	p.Warnings = lackWarnings(m.Lacks, topics, len(options.Topics) == 0)
+	there, err := target.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var names []string // in the target
+	for _, t := range topics {
+		names = append(names, cmp.Or(options.As, t.Name))
+	}
+	if len(options.Topics) == 0 { // the settings for all brokers concern each topic of the target
+		names = nonInternalTopics(there.Topics)
+	}
+	audit := target.auditTopic(ctx, there.Topics, names)
+	if options.As != "" && options.As == audit {
+		return nil, &Error{What: "cannot restore as " + options.As, Why: "the cluster manages the topic of that name"}
+	}
 	var transfers []*transfer
 	for _, saved := range topics {
+		if saved.Name == audit && options.As == "" && saved.File != "" {
+			if err := p.leaveOutAuditTopic(audit, options.Topics, "restore its records under another name with --as"); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		t := &transfer{Topic: saved, onExisting: resumeExisting, advice: "Restore it under another name with --as, or delete the topic first."}
 		t.Replicas = cmp.Or(options.Replicas, saved.Replicas)
 		if saved.Name == metadata.SchemasTopic {
@@ -64,9 +85,12 @@ func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options Res
 		transfers = append(transfers, t)
 	}
 	if len(options.Topics) == 0 {
-		if err := p.addClusterConfig(ctx, m.ClusterConfig, options.NoACLs); err != nil {
+		if err := p.addClusterConfig(ctx, m.ClusterConfig, options.NoACLs, audit); err != nil {
 			return nil, err
 		}
+		p.addGroupSettings(ctx, m.GroupSettings)
+	} else {
+		p.addGroupSettings(ctx, settingsOfReaders(m.GroupSettings, transfers))
 	}
 	return p, p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas)
 }
@@ -112,7 +136,7 @@ func (t *transfer) rename(name string) {
 	t.Offsets = nil
 }
 
-func (p *Plan) addClusterConfig(ctx context.Context, config ClusterConfig, noACLs bool) (err error) {
+func (p *Plan) addClusterConfig(ctx context.Context, config ClusterConfig, noACLs bool, auditTopic string) (err error) {
 	p.ClusterConfig = config
 	if noACLs {
 		p.ACLs = nil
@@ -123,7 +147,7 @@ func (p *Plan) addClusterConfig(ctx context.Context, config ClusterConfig, noACL
 	if err := p.target.setQuotas(ctx, p.Quotas, true); err != nil {
 		return err
 	}
-	if err := p.target.checkKeepsRecords(ctx, p.Settings); err != nil {
+	if err := p.target.checkKeepsRecords(ctx, p.Settings, auditTopic); err != nil {
 		return err
 	}
 	return p.target.setBrokerDefaults(ctx, p.Settings, true)

@@ -64,7 +64,7 @@ func (t *transfer) findResumePoint(ctx context.Context, target *Cluster, ends []
 			return differs(p, "does not begin with those of the backup")
 		}
 	}
-	committed, err := target.committedOffsets(ctx, t.Name, t.Partitions, groupsOf(t.Offsets)...)
+	committed, err := target.presentOffsets(ctx, t.Name, t.Partitions, t.Offsets)
 	hasOffset := map[Offset]bool{}
 	for _, o := range committed {
 		hasOffset[Offset{Group: o.Group, Partition: o.Partition}] = true

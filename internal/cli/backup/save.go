@@ -14,6 +14,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -33,7 +35,7 @@ type saver struct {
 	source     *Cluster
 	dir        string
 	options    SaveOptions
-	offsets    offsetReader
+	listed     kadm.TopicDetails // at the beginning
 	warnings   []string
 	unknownIDs map[string]string // by topic: the warning about an id without a schema
 	lacks      []Lack
@@ -71,6 +73,7 @@ func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, err
 	}
+	groupLacks := s.readGroups(ctx, m, topics)
 	saved := 0
 	for _, set := range source.setsToRead(ctx, withSchemasLast(topics)) {
 		err := s.saveSet(ctx, set, m.cipher)
@@ -81,7 +84,10 @@ func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions)
 		source.noteTopics("saved", saved, len(topics))
 	}
 	s.warnings = append(s.warnings, slices.Sorted(maps.Values(s.unknownIDs))...)
-	m.Lacks = append(s.lacks, s.offsets.lacks...)
+	if s.outage == nil {
+		groupLacks = append(groupLacks, source.rewindInRecreated(ctx, s.listed, topics)...)
+	}
+	m.Lacks = append(s.lacks, groupLacks...)
 	err = writeSynced(filepath.Join(dir, manifestName), func(w io.Writer) error {
 		content, err := json.MarshalIndent(m, "", " ")
 		if err == nil && m.cipher != nil {
@@ -104,6 +110,7 @@ func (s *saver) manifestWithoutRecords(ctx context.Context) (m *Manifest, chosen
 	if err != nil {
 		return nil, nil, err
 	}
+	s.listed = all.Topics
 	names := nonInternalTopics(all.Topics)
 	if chosen, err = chooseTopics(names, s.options.Topics); err != nil {
 		return nil, nil, err
@@ -131,6 +138,15 @@ func (s *saver) manifestWithoutRecords(ctx context.Context) (m *Manifest, chosen
 	hidden, err := s.source.hiddenTopics(ctx, patterns)
 	s.lacks = append(s.lacks, hidden...)
 	return m, chosen, err
+}
+
+// readGroups reads the offsets of groups into the topics, and the settings of groups into the manifest. It returns what it cannot read.
+func (s *saver) readGroups(ctx context.Context, m *Manifest, topics []*Topic) []Lack {
+	lacks, warnings := s.source.readOffsets(ctx, topics)
+	s.warnings = append(s.warnings, warnings...)
+	settings, unread := s.source.allGroupSettings(ctx)
+	m.GroupSettings = settings
+	return append(lacks, unread...)
 }
 
 // withSchemasLast moves the registry's topic to the end, so that it is read when it has the schemas of all records of the others.
@@ -201,8 +217,7 @@ func (s *saver) saveTopics(ctx context.Context, topics []*Topic, c *keys.Cipher)
 	return nil
 }
 
-// prepareTopics reads the offsets of groups into the topics, and then finds the ranges to save. It returns a file for each topic that
-// has ranges.
+// prepareTopics finds the ranges to save. It returns a file for each topic that has ranges.
 func (s *saver) prepareTopics(ctx context.Context, topics []*Topic) (files []*recordFile) {
 	giveUp := func(t *Topic, err error) {
 		t.File, t.Offsets = "", nil
@@ -214,7 +229,7 @@ func (s *saver) prepareTopics(ctx context.Context, topics []*Topic) (files []*re
 		}
 		return nil
 	}
-	for i, err := range s.offsets.read(ctx, s.source, topics...) {
+	for i, err := range s.source.addEndsTo(ctx, topics) {
 		if err != nil {
 			name := topics[i].Name
 			s.lacks = append(s.lacks, newLack(name, "the offsets of groups in "+name, err))

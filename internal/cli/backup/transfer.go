@@ -127,7 +127,7 @@ func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, ther
 	if err := t.raiseLimits(defaults); err != nil {
 		return err
 	}
-	return checkGroupsEmpty(&t.Topic, listGroups)
+	return checkGroups(&t.Topic, listGroups)
 }
 
 // losesEncryption reports whether records of an encrypted topic would be stored in clear.

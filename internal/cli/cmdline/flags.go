@@ -64,6 +64,18 @@ func (f *FlagSet) NotEmpty() {
 	}
 }
 
+// NotURL makes the most recently added flag, which takes a path to write to, reject a URL; see [CheckNotURL].
+func (f *FlagSet) NotURL() {
+	d := &f.Flags[len(f.Flags)-1]
+	set := d.Set
+	d.Set = func(s string) error {
+		if err := CheckNotURL(s); err != nil {
+			return err
+		}
+		return set(s)
+	}
+}
+
 // String declares a flag with a text; the last one given wins. See [FlagSet.Add].
 func (f *FlagSet) String(p *string, name string, short byte, value, usage string) {
 	f.Add(name, short, value, usage, func(s string) error { *p = s; return nil })

@@ -162,6 +162,18 @@ func ConfigChanges(set, del []string) ([]ops.ConfigChange, error) {
 	return changes, nil
 }
 
+// urlScheme matches the beginning of a URL. A single letter would be a drive of Windows.
+var urlScheme = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]+://`)
+
+// CheckNotURL rejects a URL in the place of a path. The system would take s3://bucket/x for a directory named s3: in the working
+// directory, so the command would succeed while nothing arrives where its user expects it.
+func CheckNotURL(path string) error {
+	if scheme := urlScheme.FindString(path); scheme != "" { // the rest may have a password
+		return Usagef("a path on this machine is needed, not a URL with %s; copy the files to or from there with another tool", scheme)
+	}
+	return nil
+}
+
 // escapes matches what Unescape replaces.
 var escapes = regexp.MustCompile(`\\([tnr0\\]|x[0-9a-fA-F]{2})`)
 

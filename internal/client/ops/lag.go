@@ -189,6 +189,11 @@ func ReadLags(ctx context.Context, client Client, scope LagScope, groups ...Grou
 // FetchOffsets reads the committed offsets of groups, with one request to each coordinator. It returns one entry for each
 // group, in the same order. A group needs only its ID, and its Type if it is a share group.
 func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupOffsets {
+	return FetchOffsetsIn(ctx, client, nil, groups...)
+}
+
+// FetchOffsetsIn is [FetchOffsets] for some partitions, by topic. nil stands for all in which a group has an offset.
+func FetchOffsetsIn(ctx context.Context, client Client, partitions map[string][]int32, groups ...Group) []*GroupOffsets {
 	all := make([]*GroupOffsets, len(groups))
 	committing, sharing := offsetsByGroup{}, offsetsByGroup{}
 	for i := range groups {
@@ -203,10 +208,10 @@ func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupO
 		all[i] = kind[groups[i].ID]
 	}
 	if len(committing) > 0 {
-		committing.fetchCommitted(ctx, client)
+		committing.fetchCommitted(ctx, client, partitions)
 	}
 	if len(sharing) > 0 {
-		sharing.fetchShareGroupOffsets(ctx, client)
+		sharing.fetchShareGroupOffsets(ctx, client, partitions)
 	}
 	for _, g := range all {
 		g.sort()
@@ -252,11 +257,14 @@ func (groups offsetsByGroup) recordOutcome(id string, err error) *GroupOffsets {
 }
 
 // fetchCommitted asks for the offsets of classic, consumer and streams groups.
-func (groups offsetsByGroup) fetchCommitted(ctx context.Context, client Client) {
+func (groups offsetsByGroup) fetchCommitted(ctx context.Context, client Client, partitions map[string][]int32) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	for id := range groups {
 		g := kmsg.NewOffsetFetchRequestGroup() // no topics means all topics
 		g.Group = id
+		for topic, numbers := range partitions {
+			g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: numbers})
+		}
 		req.Groups = append(req.Groups, g)
 	}
 	for _, shard := range client.RequestSharded(ctx, req) {
@@ -290,10 +298,14 @@ func (groups offsetsByGroup) fetchCommitted(ctx context.Context, client Client) 
 }
 
 // fetchShareGroupOffsets asks for the start offsets of share groups. Since version 1 the response has their lag too (KIP-1226).
-func (groups offsetsByGroup) fetchShareGroupOffsets(ctx context.Context, client Client) {
+func (groups offsetsByGroup) fetchShareGroupOffsets(ctx context.Context, client Client, partitions map[string][]int32) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for id := range groups {
-		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: id}) // no topics means all topics
+		g := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: id} // no topics means all topics
+		for topic, numbers := range partitions {
+			g.Topics = append(g.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: topic, Partitions: numbers})
+		}
+		req.Groups = append(req.Groups, g)
 	}
 	for _, shard := range client.RequestSharded(ctx, req) {
 		if shard.Err != nil {
