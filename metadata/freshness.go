@@ -10,6 +10,8 @@ type ZooKeeperStatus struct {
 	HasMoved bool
 	// HasLostRegistration is true from the moment the broker finds its znode gone until it has registered again.
 	HasLostRegistration bool
+	// HasApacheController is true if the last controller that this broker has followed runs Apache Kafka.
+	HasApacheController bool
 	// These count events since the store was opened.
 	Connects, Disconnects, Expirations, AuthFailures int64
 	// Unreadable has the sorted paths of the znodes with ACLs, users, quotas or tokens that cannot be read or parsed.

@@ -231,6 +231,9 @@ func (s *Store) beginFollowing(controller int32, isNewSession bool) error {
 	if err != nil {
 		return err
 	}
+	if err := s.noteControllerProgram(controller); err != nil {
+		return err
+	}
 	epoch = max(epoch, s.Image().ControllerEpoch())
 	if image := s.Image(); isNewSession || image.ControllerID() != controller || image.ControllerEpoch() != epoch {
 		s.logger.Info("this broker follows the controller", "controller", controller, "controllerEpoch", epoch)
@@ -239,6 +242,22 @@ func (s *Store) beginFollowing(controller int32, isNewSession bool) error {
 		return s.apply([]metadata.Record{&metadata.ControllerRecord{ID: controller, Epoch: epoch}})
 	}
 	return s.readAllMetadata(controller, epoch)
+}
+
+// noteControllerProgram finds out whether a controller runs Apache Kafka. Such a broker registers before it runs for election,
+// so a controller without a registration is one of ours. The caller must hold mu.
+func (s *Store) noteControllerProgram(controller int32) error {
+	if controller == metadata.NoLeader {
+		return nil
+	}
+	path := brokerPath(controller)
+	data, _, err := s.session.peek(path)
+	if err != nil {
+		return err
+	}
+	_, isOurs, unreadable := brokerOf(path, controller, data)
+	s.followsApache.Store(unreadable == nil && !isOurs)
+	return nil
 }
 
 // readAllMetadata reads all metadata from ZooKeeper, when there is a new controller or a new session.

@@ -30,6 +30,7 @@ func (s *Store) ZooKeeperStatus() metadata.ZooKeeperStatus {
 		IsConnected:         s.follower.Load().session.isConnected(),
 		HasMoved:            s.move.isCommitted.Load(),
 		HasLostRegistration: s.hasLostZnode.Load(),
+		HasApacheController: s.followsApache.Load() && !s.isController.Load(),
 		Connects:            events.connects.Load(),
 		Disconnects:         events.disconnects.Load(),
 		Expirations:         events.expirations.Load(),

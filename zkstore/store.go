@@ -104,6 +104,8 @@ type Store struct {
 	// It can still be true after another broker has taken over, so safety does not rest on it: transaction.commit checks
 	// epochVersion in ZooKeeper, which every election changes.
 	isController atomic.Bool
+	// followsApache is true if the last controller that this broker has followed runs Apache Kafka. Written with mu held.
+	followsApache atomic.Bool
 	// currentSession holds the same value as the session field, for goroutines that must not wait for mu.
 	currentSession atomic.Pointer[session]
 	// mayBeReplaced is true while other brokers may have taken over this broker's partitions: from the end of a session

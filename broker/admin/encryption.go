@@ -1,28 +1,27 @@
 package admin
 
 import (
-	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// describedTopicSettings returns a topic's own settings for DescribeConfigs. They say whether the topic has a key if the
-// settings in force would not: a topic stays encrypted when the default changes.
-func describedTopicSettings(c *config.Config, image *metadata.Image, name string) map[string]string {
-	own, isEncrypted := image.Config(metadata.TopicResource, name), image.Topic(name).IsEncrypted()
-	value, isSet := own[metadata.EncryptionKey]
-	if !isSet {
-		value, _ = c.TopicDefault(metadata.EncryptionKey)
+// correctEncryption makes the entry of barnabas.encryption say whether the topic has a key, if the settings in force would not: a
+// topic stays encrypted when the default changes. The value is still one that the topic has inherited, unless the topic sets it.
+func correctEncryption(e *config.Entry, t *metadata.Topic) {
+	if metadata.IsTrue(deref(e.Value)) == t.IsEncrypted() {
+		return
 	}
-	if metadata.IsTrue(value) == isEncrypted {
-		return own
+	e.Value = new(strconv.FormatBool(t.IsEncrypted()))
+	actual := config.Synonym{Name: e.Name, Value: e.Value, Source: kmsg.ConfigSourceDynamicTopicConfig}
+	if e.Source == actual.Source {
+		e.ConfigSynonyms[0] = actual
+		return
 	}
-	described := map[string]string{}
-	maps.Copy(described, own)
-	described[metadata.EncryptionKey] = strconv.FormatBool(isEncrypted)
-	return described
+	e.Source, e.ConfigSynonyms = config.InheritedSource, slices.Insert(e.ConfigSynonyms, 0, actual)
 }
 
 // checkCanEncrypt rejects barnabas.encryption=true for brokers in a cluster without a key. Our controller checks that too, but

@@ -109,7 +109,7 @@ func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t m
 		if image.Topic(name) == nil {
 			return nil, protocol.ErrUnknownTopicOrPartition
 		}
-		return c.DescribeTopic(describedTopicSettings(c, image, name), keys), nil
+		return h.describeTopic(image, image.Topic(name), image.Config(t, name), keys), nil
 	case metadata.BrokerResource:
 		if name == "" {
 			return append(c.DescribeBrokerDefault(keys), describeAuditHeads(image, keys)...), nil

@@ -220,10 +220,18 @@ func (c *Config) DescribeTopic(own map[string]string, names []string) []Entry {
 		if len(e.ConfigSynonyms) > 0 {
 			e.Source = e.ConfigSynonyms[0].Source
 		}
+		if k.Release == ReleaseOwned && !set && e.Source != kmsg.ConfigSourceDefaultConfig {
+			e.Source = InheritedSource
+		}
 		entries = append(entries, e)
 	}
 	return entries
 }
+
+// InheritedSource is the source of a key that Apache Kafka does not have, if a topic takes its value from the brokers. MirrorMaker 2
+// copies each value that is neither a default nor from a broker's file, and Apache Kafka would reject a topic with such a key.
+// The first synonym still has the true source.
+const InheritedSource = kmsg.ConfigSourceStaticBrokerConfig
 
 // DescribeGroup returns the entries of a group (4.x). The map own holds the group's overrides.
 func (c *Config) DescribeGroup(own map[string]string, names []string) []Entry {

@@ -34,7 +34,7 @@ type ConfigSynonym struct {
 
 // NewConfigEntry converts a setting of a response. It keeps type and documentation only if docs is true.
 func NewConfigEntry(c *kmsg.DescribeConfigsResponseResourceConfig, docs bool) ConfigEntry {
-	entry := ConfigEntry{Name: c.Name, Value: c.Value, Source: c.Source.String(), ReadOnly: c.ReadOnly, Sensitive: c.IsSensitive}
+	entry := ConfigEntry{Name: c.Name, Value: c.Value, Source: OriginOf(c).String(), ReadOnly: c.ReadOnly, Sensitive: c.IsSensitive}
 	for _, s := range c.ConfigSynonyms {
 		entry.Synonyms = append(entry.Synonyms, ConfigSynonym{Name: s.Name, Value: s.Value, Source: s.Source.String()})
 	}
@@ -45,6 +45,15 @@ func NewConfigEntry(c *kmsg.DescribeConfigsResponseResourceConfig, docs bool) Co
 		}
 	}
 	return entry
+}
+
+// OriginOf returns where the value of a setting comes from. For the keys that only Barnabas has, a topic reports each inherited value
+// as from the broker's file, so that MirrorMaker 2 skips it. The request must ask for the synonyms, which have the true source.
+func OriginOf(c *kmsg.DescribeConfigsResponseResourceConfig) kmsg.ConfigSource {
+	if c.Source == kmsg.ConfigSourceStaticBrokerConfig && len(c.ConfigSynonyms) > 0 {
+		return c.ConfigSynonyms[0].Source
+	}
+	return c.Source
 }
 
 // FormatConfigEntry returns the value of a setting, "[redacted]" if it is sensitive, or "-" if it has none.

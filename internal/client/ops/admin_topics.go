@@ -30,7 +30,7 @@ type TopicDescription struct {
 	Internal          bool                   `json:"internal"`
 	ReplicationFactor int                    `json:"replicationFactor"`
 	SizeBytes         int64                  `json:"sizeBytes"` // total size of all replicas; -1 if not known
-	Configs           map[string]string      `json:"configs"`   // topic-level overrides only
+	Configs           map[string]string      `json:"configs"`   // topic-level overrides, and the encryption
 	Partitions        []PartitionDescription `json:"partitions"`
 
 	Remote *metadata.RemoteSummary `json:"remote,omitempty"` // nil unless the topic is tiered
@@ -45,7 +45,9 @@ func (t *TopicDescription) addConfigsAndSizes(configs []kmsg.DescribeConfigsResp
 			continue
 		}
 		for _, c := range r.Configs {
-			if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+			// A topic stays encrypted whatever becomes of the cluster's default, so that counts as its own.
+			isEncryption := c.Name == metadata.EncryptionKey && metadata.IsTrue(orEmpty(c.Value))
+			if c.Source == kmsg.ConfigSourceDynamicTopicConfig || isEncryption {
 				t.Configs[c.Name] = FormatConfigEntry(new(NewConfigEntry(&c, false)))
 			}
 		}

@@ -104,8 +104,10 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.Produce("orders", 2, "at first")
 	c.commitAndTransact("at first")
 	c.checkCordonIsRejected()
+	c.CheckDescriptionIsAccepted(2, "orders")
 	if peers.Kind(*apache).IsApache4() {
 		c.upgradeFeatures()
+		c.CheckDescriptionIsAccepted(2, "orders")
 		c.shareStates()
 	}
 	c.administrate()

@@ -49,6 +49,7 @@ func TestBrokerAmongApacheBrokers(t *testing.T) {
 	}
 	c.Produce("orders", 3, "at first")
 	c.CheckRecords("orders")
+	c.CheckDescriptionIsAccepted(2, "orders")
 
 	// A topic that is deleted and created again is another one.
 	for range 2 {
@@ -103,6 +104,11 @@ func TestBrokersOfOursOnZooKeeper(t *testing.T) {
 	c := startCluster(t, nil, peers.Barnabas, peers.Barnabas, peers.Barnabas)
 	c.CreateTopic("orders", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	c.Produce("orders", 3, "at first")
+	for id := range c.Brokers {
+		if described := c.CheckDescriptionIsAccepted(id, "orders"); described["barnabas.durable"] == nil {
+			t.Errorf("broker %d hides barnabas.durable", id)
+		}
+	}
 	for id := int32(1); id <= 3; id++ { // the first is the controller
 		c.Brokers[id].Kill()
 		c.WaitForLeader("orders", id-1, func(leader int32) bool { return leader != id })

@@ -45,13 +45,15 @@ var sources = map[kmsg.ConfigSource]string{
 // settings returns the settings of a resource. Those with default values are included only if all is true. Settings made on
 // the resource itself come first.
 func (v *pageRequest) settings(of configResource, all bool) (rows []settingRow, err error) {
-	resources, err := ops.DescribeConfigs(v.ctx, v.newOpsClient(), ops.ConfigsRequest(of.kind, []string{of.name}))
+	req := ops.ConfigsRequest(of.kind, []string{of.name})
+	req.IncludeSynonyms = true
+	resources, err := ops.DescribeConfigs(v.ctx, v.newOpsClient(), req)
 	if err != nil {
 		return nil, opsError(err, acl.DescribeConfigs, of.guard)
 	}
 	for _, r := range resources {
 		for _, c := range r.Configs {
-			row := settingRow{Name: c.Name, Value: text(c.Value), Source: sources[c.Source], Changed: c.Source == of.own, Fixed: c.ReadOnly, Secret: c.IsSensitive}
+			row := settingRow{Name: c.Name, Value: text(c.Value), Source: sources[ops.OriginOf(&c)], Changed: c.Source == of.own, Fixed: c.ReadOnly, Secret: c.IsSensitive}
 			if c.IsSensitive {
 				row.Value = "(secret)"
 			}

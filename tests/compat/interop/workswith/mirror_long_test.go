@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
@@ -52,6 +54,43 @@ func TestMirrorMakerCopiesRecordsSettingsAndOffsets(t *testing.T) {
 	}), slowly...)
 	testkit.Eventually(t, "the new offsets", mirror.whileRunning(func() error {
 		return errors.Join(b.committed(t, billing, mirrored, 0, 500, 500), b.committed(t, billing, mirrored, 1, 300, 300))
+	}), slowly...)
+}
+
+// Apache Kafka rejects a topic with a key that only Barnabas has. So MirrorMaker must not copy those that a topic inherits, neither when
+// it creates the copy, nor when it follows a change.
+func TestMirrorMakerCreatesTopicsOnApacheKafka(t *testing.T) {
+	cache := peers.CacheFor(t)
+	keyFile := filepath.Join(t.TempDir(), "key")
+	_, err := keys.CreateFile(keyFile)
+	check(t, err)
+	a := startBrokerOf(t, cache, peers.Barnabas, peers.BrokerOptions{Config: map[string]string{"barnabas.encryption.key.file": keyFile}})
+	b := startBrokerOf(t, cache, peers.Apache44, peers.BrokerOptions{ClusterID: "bWlycm9yVGFyZ2V0QnJva2",
+		Config: map[string]string{"auto.create.topics.enable": "false"}})
+	setForCluster := func(key, value string) {
+		altered, err := a.admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}})
+		check(t, err)
+		check(t, altered[0].Err)
+	}
+	setForCluster("barnabas.durable", "off")
+	setForCluster("barnabas.encryption", "true")
+	a.createOrders(t, map[string]*string{"retention.ms": new("86400000")})
+	p, err := cache.StartMirrorMaker(t.TempDir(), mirrorConfig(a.addr, b.addr))
+	check(t, err)
+	mirror := watch(t, p)
+
+	testkit.Eventually(t, "the settings", mirror.whileRunning(func() error {
+		return hasSettings(t, b, map[string]string{"retention.ms": "86400000"})
+	}), slowly...)
+	testkit.Eventually(t, "partition 0", mirror.whileRunning(func() error { return compareCopy(t, a, b, 0, 400) }), slowly...)
+	testkit.Eventually(t, "partition 1", mirror.whileRunning(func() error { return compareCopy(t, a, b, 1, 300) }), slowly...)
+
+	setForCluster("barnabas.encryption", "false") // the topic stays encrypted
+	altered, err := a.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: new("172800000")}}, orders)
+	check(t, err)
+	check(t, altered[0].Err)
+	testkit.Eventually(t, "the new settings", mirror.whileRunning(func() error {
+		return hasSettings(t, b, map[string]string{"retention.ms": "172800000"})
 	}), slowly...)
 }
 

@@ -41,8 +41,12 @@ type broker struct {
 }
 
 func startBroker(t *testing.T, cache *peers.Cache, options peers.BrokerOptions) *broker {
+	return startBrokerOf(t, cache, peers.Kind(*kind), options)
+}
+
+func startBrokerOf(t *testing.T, cache *peers.Cache, program peers.Kind, options peers.BrokerOptions) *broker {
 	options.Dir, options.JVM = t.TempDir(), peers.ToolJVM
-	b, err := cache.StartBroker(peers.Kind(*kind), options)
+	b, err := cache.StartBroker(program, options)
 	check(t, err)
 	t.Cleanup(func() { b.Close() })
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RetryTimeout(waitTimeout))
