@@ -14,7 +14,7 @@ const mainPackage = "./cmd/barnabas"
 // their names.
 var KafkaTools = []string{"kafka-acls.sh", "kafka-broker-api-versions.sh", "kafka-configs.sh", "kafka-console-consumer.sh", "kafka-console-producer.sh",
 	"kafka-consumer-perf-test.sh", "kafka-producer-perf-test.sh",
-	"kafka-consumer-groups.sh", "kafka-delegation-tokens.sh", "kafka-dump-log.sh", "kafka-get-offsets.sh",
+	"kafka-consumer-groups.sh", "kafka-delegation-tokens.sh", "kafka-dump-log.sh", "kafka-features.sh", "kafka-get-offsets.sh",
 	"kafka-log-dirs.sh", "kafka-reassign-partitions.sh", "kafka-server-start.sh", "kafka-storage.sh", "kafka-topics.sh",
 	"zookeeper-security-migration.sh"}
 

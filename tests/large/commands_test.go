@@ -253,6 +253,7 @@ func (c *fixture) kafkaToolCommands() []commandLine {
 		command(groups+"--reset-offsets --all-groups --all-topics --to-earliest --dry-run", all(c.groups),
 			times(c.topics.prefix, c.offsets())),
 		command("kafka-log-dirs.sh --describe", each(c.topics, brokerCount*c.partitionsEach)),
+		command("kafka-features.sh describe", has("Feature: share.version")),
 		command("kafka-broker-api-versions.sh", times("Produce(0)", brokerCount)),
 		command(reassign+"--list", has("No partition reassignments found")),
 		command(reassign+"--generate --topics-to-move-json-file topics.json --broker-list 1,2,3", each(c.topics, 2*c.partitionsEach)),

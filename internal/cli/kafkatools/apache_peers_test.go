@@ -29,6 +29,7 @@ var apacheClasses = map[string]string{
 	"kafka-consumer-perf-test":  "ConsumerPerformance",
 	"kafka-delegation-tokens":   "DelegationTokenCommand",
 	"kafka-dump-log":            "DumpLogSegments",
+	"kafka-features":            "FeatureCommand",
 	"kafka-get-offsets":         "GetOffsetShell",
 	"kafka-log-dirs":            "LogDirsCommand",
 	"kafka-producer-perf-test":  "ProducerPerformance",
@@ -89,6 +90,9 @@ func TestApacheToolsHaveTheListedNames(t *testing.T) {
 	for _, version := range []string{"4.4.0", "3.9.2"} {
 		run := startApacheTools(t, version)
 		for owner := range apacheClasses {
+			if owner == "kafka-features" && version == "3.9.2" {
+				continue // its help ends the JVM, and it has no option that 4.4.0 lacks
+			}
 			if strings.HasPrefix(owner, "kafka-") {
 				collect(owner, option, help(run, owner))
 			} else {

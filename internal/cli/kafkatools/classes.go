@@ -17,6 +17,7 @@ var scriptsOfClasses = map[string]string{
 	"ConsumerGroupCommand":    "kafka-consumer-groups",
 	"ConsumerOffsetChecker":   "kafka-consumer-offset-checker",
 	"DumpLogSegments":         "kafka-dump-log",
+	"FeatureCommand":          "kafka-features",
 	"GetOffsetShell":          "kafka-get-offsets",
 	"Kafka":                   "kafka-server-start",
 	"MirrorMaker":             "kafka-mirror-maker",

@@ -14,10 +14,10 @@ const namesFile = "testdata/names.txt"
 
 func help(run runner, tool string) result { return run(tool, withAction(tool, "--help"), "") }
 
-// withAction puts before the options the word that kafka-storage needs there.
+// withAction puts before the options the word that kafka-storage and kafka-features need there.
 func withAction(tool string, options ...string) []string {
-	if tool == "kafka-storage" {
-		return append([]string{"format"}, options...)
+	if action := map[string]string{"kafka-storage": "format", "kafka-features": "downgrade"}[tool]; action != "" {
+		return append([]string{action}, options...)
 	}
 	return options
 }

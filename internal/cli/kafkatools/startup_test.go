@@ -69,6 +69,7 @@ func TestToolsWaitForABrokerThatIsStarting(t *testing.T) {
 		"kafka-console-producer --topic t",
 		"kafka-consumer-groups --list",
 		"kafka-consumer-perf-test --topic t --num-records 1 --timeout 60000",
+		"kafka-features upgrade --feature share.version=1",
 		"kafka-get-offsets --topic t",
 		"kafka-log-dirs --describe",
 		"kafka-producer-perf-test --topic t --num-records 1 --record-size 1 --throughput -1",

@@ -75,7 +75,11 @@ func replay(t *testing.T, transcript *txtar.Archive, run runner, report func(str
 		mode, command, want := parts[1], parts[2], parts[3]
 		line, input, _ := strings.Cut(command, " < ")
 		words := strings.Fields(strings.ReplaceAll(line, "SERDE.", "org.apache.kafka.common.serialization."))
-		if words[0] != "kafka-storage" && words[0] != "kafka-dump-log" {
+		switch words[0] {
+		case "kafka-storage", "kafka-dump-log":
+		case "kafka-features": // the options behind its action belong to that action
+			words = slices.Insert(words, 1, "--bootstrap-server", b.Address())
+		default:
 			words = append(words, "--bootstrap-server", b.Address())
 		}
 		r := run(words[0], words[1:], files[input])

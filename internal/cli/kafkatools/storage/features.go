@@ -92,7 +92,7 @@ func initialLevels(release string, features []string) (featureLevels, error) {
 	return levels, nil
 }
 
-func (l featureLevels) release() string { return releases[l[metadataVersion]-firstReleaseLevel] }
+func (l featureLevels) release() string { return ReleaseOf(l[metadataVersion]) }
 
 // String returns the levels in the form of [log.MetaProperties].
 func (l featureLevels) String() string {
@@ -103,7 +103,29 @@ func (l featureLevels) String() string {
 	return strings.Join(pairs, " ")
 }
 
-func versionMapping(release string, stdout io.Writer) error {
+// ReleaseOf returns Apache Kafka's name for a level of metadata.version.
+func ReleaseOf(level int16) string {
+	if i := int(level) - firstReleaseLevel; i >= 0 && i < len(releases) {
+		return releases[i]
+	}
+	return fmt.Sprint("UNKNOWN ", level)
+}
+
+// DefaultLevels returns the level of each feature in a release of Apache Kafka, also of those that are off.
+func DefaultLevels(release string) (map[string]int16, error) {
+	levels, err := levelsOfRelease(release)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]int16{metadataVersion: levels[metadataVersion]}
+	for _, f := range featureDefaults {
+		all[f.name] = levels[f.name]
+	}
+	return all, nil
+}
+
+// WriteVersionMapping prints the levels of a release, or of the newest one if release is empty.
+func WriteVersionMapping(release string, stdout io.Writer) error {
 	levels, err := levelsOfRelease(release)
 	if err != nil {
 		return err

@@ -57,7 +57,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 		case "info":
 			err = info(options, stdout)
 		case "version-mapping":
-			err = versionMapping(options.release, stdout)
+			err = WriteVersionMapping(options.release, stdout)
 		case "format":
 			err = format(options, stdout)
 		}
