@@ -80,7 +80,7 @@ type TopicCommands interface {
 type PartitionCommands interface {
 	// AlterPartition changes ISRs, at the request of their leader (KIP-497).
 	AlterPartition(ctx context.Context, c AlterPartition) ([]AlterPartitionResult, error)
-	// ElectLeaders elects preferred leaders or, in an unclean election, any live replica if no in-sync replica is left. If
+	// ElectLeaders elects preferred leaders or, in an unclean election, the best live replica if no in-sync replica is left. If
 	// All is set, partitions that needed no election are left out of the results.
 	ElectLeaders(ctx context.Context, c ElectLeaders) ([]PartitionResult, error)
 	// AlterPartitionReassignments starts, replaces and cancels reassignments (KIP-455).

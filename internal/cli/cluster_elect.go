@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
@@ -24,6 +25,8 @@ type election struct {
 	Partition int32  `json:"partition"`
 	From      int32  `json:"from"` // the current leader, or -1 if there is none
 	To        int32  `json:"to"`
+	// Candidates are the replicas with records, if the controller chooses among several by the ends of their logs. To is one of them.
+	Candidates []int32 `json:"candidates,omitempty"`
 
 	reorder *ops.Move // puts To first among the replicas, if the controller would otherwise elect an empty one
 }
@@ -35,7 +38,8 @@ func clusterElectCommand() *command {
 		detail: `
 Without --execute it only shows what it would do. Use --unclean for partitions that are offline because all in-sync
 replicas are permanently lost: an out-of-sync replica becomes the leader, and the records that it lacks are lost.
-An empty replica is not elected while a running broker has records of the partition.`,
+An empty replica is not elected while a running broker has records of the partition. Among several replicas with
+records, the controllers of Barnabas elect the one whose log goes furthest.`,
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&unclean, "unclean", 0, "elect replicas that are not in sync, for partitions without a leader; loses records")
@@ -65,6 +69,7 @@ An empty replica is not elected while a running broker has records of the partit
 					if err := elect(a.Ctx, a.Cluster(), kind, elections); err != nil {
 						return err
 					}
+					readChosenLeaders(a.Ctx, a.Cluster(), elections)
 				}
 				var warnings []string
 				if unclean && !e.execute {
@@ -119,7 +124,11 @@ func electedPartitions(elections []election) (names []protocol.TopicPartition) {
 func writeElections(w io.Writer, elections []election) {
 	t := newTable("TOPIC", ">PARTITION", ">LEADER", ">NEW LEADER")
 	for _, c := range elections {
-		t.addRow(c.Topic, formatNumber(c.Partition), session.OrDash(int64(c.From)), formatNumber(c.To))
+		to := []string{formatNumber(c.To)}
+		for _, id := range ops.Without(c.Candidates, []int32{c.To}) {
+			to = append(to, formatNumber(id))
+		}
+		t.addRow(c.Topic, formatNumber(c.Partition), session.OrDash(int64(c.From)), strings.Join(to, " or "))
 	}
 	t.writeOr(w, "nothing to change")
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -35,6 +36,11 @@ func readUncleanElections(ctx context.Context, a *admin, s *ops.State, chosen []
 	}
 	sizes := dirs.ReplicaSizes()
 	lists, _ := ops.DescribeEligibleReplicas(ctx, a.Raw, names.Topics()) // a cluster that cannot describe these lists has none
+	features, err := a.features(ctx)
+	if err != nil {
+		return nil, err
+	}
+	comparesLogs := s.Quorum != nil && slices.ContainsFunc(features, func(f featureRange) bool { return f.Name == metadata.LevelFeature && f.Level > 0 })
 	for _, p := range leaderless {
 		// A replica in the ISR that has no log has lost it, and stays offline. One outside the ISR may be about to create its log.
 		if len(sizes[p.Name()]) == 0 && len(ops.Without(brokersThat(s.IsLive, p.Replicas, p.Origin), p.ISR)) == 0 {
@@ -44,14 +50,34 @@ func readUncleanElections(ctx context.Context, a *admin, s *ops.State, chosen []
 		if err != nil {
 			return nil, err
 		}
+		hasRecords := func(id int32) bool { return s.IsLive(id) && sizes[p.Name()][id] > 0 }
+		if candidates := brokersThat(hasRecords, p.Replicas, ops.Without(p.Origin, p.Replicas)); comparesLogs && len(candidates) > 1 {
+			e.Candidates = candidates
+		}
 		found = append(found, e)
 	}
 	return found, nil
 }
 
+// readChosenLeaders replaces the candidates of elections that have been made with the leaders that the controller has chosen. If the
+// cluster cannot be read, the candidates stay.
+func readChosenLeaders(ctx context.Context, c *ops.Cluster, elections []election) {
+	if !slices.ContainsFunc(elections, func(e election) bool { return e.Candidates != nil }) {
+		return
+	}
+	s, err := c.State(ctx)
+	for i := 0; err == nil && i < len(elections); i++ {
+		e := &elections[i]
+		if p, ok := s.Find(e.Topic, e.Partition); ok && p.Leader >= 0 {
+			e.To, e.Candidates = p.Leader, nil
+		}
+	}
+}
+
 // planUncleanElection chooses the leader of a partition that has a replica on a live broker. sizes has the bytes of each log by broker.
 //
-// The controller tries the replicas of the two lists, and then the others in the order of the assignment, whatever they contain. A
+// Our controllers compare the logs themselves, but not on ZooKeeper, and not in earlier versions, which a client cannot tell apart. Those
+// and Apache Kafka's try the replicas of the two lists, and then the others in the order of the assignment, whatever they contain. A
 // replica is empty if its disk was replaced, or if a reassignment has just added it. If such a replica became the leader, the others
 // would give up all their records. So in that case we put the largest replica first. We do not compare replicas that both have
 // records: after compaction or retention, the smaller one can be the newer one.
@@ -60,7 +86,8 @@ func planUncleanElection(p *ops.Partition, isLive func(int32) bool, known ops.El
 		_, found := sizes[id]
 		return found && isLive(id)
 	}
-	listed, assigned := brokersThat(hasLog, known.Leaders, known.LastKnown), brokersThat(isLive, p.Replicas, p.Origin)
+	// A replica that is last known and still in sync does not know its end. A controller that lists it so has no preference for it.
+	listed, assigned := brokersThat(hasLog, known.Leaders, ops.Without(known.LastKnown, p.ISR)), brokersThat(isLive, p.Replicas, p.Origin)
 	largest := slices.MaxFunc(assigned, func(a, b int32) int { return cmp.Compare(sizes[a], sizes[b]) })
 	e := election{Topic: p.Topic, Partition: p.Partition, From: p.Leader}
 	switch {
@@ -70,7 +97,7 @@ func planUncleanElection(p *ops.Partition, isLive func(int32) bool, known ops.El
 	case len(listed) > 0 && sizes[listed[0]] == 0:
 		return e, &session.Failure{
 			What:   fmt.Sprintf("cannot elect a leader of %v", p.Name()),
-			Why:    fmt.Sprintf("the controller would choose the empty replica of broker %d, although broker %d has records", listed[0], largest),
+			Why:    fmt.Sprintf("the controller may choose the empty replica of broker %d, although broker %d has records", listed[0], largest),
 			Advice: fmt.Sprintf("Stop broker %d, and run the command again.", listed[0]),
 		}
 	case len(listed) > 0:

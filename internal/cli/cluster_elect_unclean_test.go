@@ -14,6 +14,7 @@ func TestUncleanElectionKeepsRecords(t *testing.T) {
 	for _, tt := range []struct {
 		name                        string
 		replicas, origin, lastKnown []int32
+		isr                         []int32
 		sizes                       sizes
 		leader                      int32
 		order                       []int32 // during the election, if it differs
@@ -28,8 +29,10 @@ func TestUncleanElectionKeepsRecords(t *testing.T) {
 		{name: "none has a log", replicas: []int32{9, 2}, leader: 2},
 		{name: "a last known replica comes first", replicas: []int32{2, 3, 1}, lastKnown: []int32{1}, sizes: sizes{1: 10, 2: 0, 3: 90}, leader: 1},
 		{name: "it is empty too", replicas: []int32{1, 2}, lastKnown: []int32{2}, sizes: sizes{1: 10, 2: 0}, advice: "empty replica of broker 2"},
+		{name: "the last replica in sync has lost its end", replicas: []int32{1, 2}, isr: []int32{1}, lastKnown: []int32{1}, sizes: sizes{1: 0, 2: 10},
+			leader: 2, order: []int32{2, 1}},
 	} {
-		p := &ops.Partition{Topic: "orders", Leader: -1, Replicas: tt.replicas, Origin: tt.origin}
+		p := &ops.Partition{Topic: "orders", Leader: -1, Replicas: tt.replicas, Origin: tt.origin, ISR: tt.isr}
 		got, err := planUncleanElection(p, isLive, ops.EligibleReplicas{LastKnown: tt.lastKnown}, tt.sizes)
 		if err != nil || tt.advice != "" {
 			if err == nil || tt.advice == "" || !strings.Contains(err.Error(), tt.advice) {

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -424,6 +427,48 @@ func TestUncleanElectionPassesOverEmptyReplica(t *testing.T) {
 	o.await(`\n +0 +[12] +\d+ +2,1 +(1,2|2,1) `, "topic", "describe", "orders")
 	if out := o.run(0, "consume", "orders", "--from-beginning", "--exit"); out != "a\nb\n" {
 		t.Errorf("the records are %q", out)
+	}
+}
+
+// Two replicas are out of sync, and the first of the assignment has fewer records.
+func TestUncleanElectionTakesTheFurthestLog(t *testing.T) {
+	t.Parallel()
+	brokers := brokertest.StartCluster(t, 5)
+	o := newOperator(t, brokers)
+	topics := []string{"by-request", "by-command"}
+	for _, topic := range topics {
+		o.run(0, "topic", "create", topic, "--assignment", "3:4:5", "-c", "min.insync.replicas=1")
+	}
+	o.run(0, "produce", "by-command", "a")
+	brokers[3].Stop()
+	o.run(0, "produce", "by-request", "a", "b")
+	o.run(0, "produce", "by-command", "b")
+	brokers[4].Stop()
+	for _, topic := range topics {
+		o.run(0, "produce", topic, "lost")
+	}
+	brokers[2].Stop()
+	brokers[3].Restart()
+	brokers[4].Restart()
+	o.await(`by-command +0 +- +4 or 5\n`, "cluster", "elect", "--unclean", "by-command")
+
+	// Apache Kafka's tool sends only this request.
+	client, err := kgo.NewClient(kgo.SeedBrokers(brokers[0].Address()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	results, err := kadm.NewClient(client).ElectLeaders(t.Context(), kadm.ElectLiveReplica, kadm.TopicsSet{"by-request": {0: {}}})
+	if err != nil || results["by-request"][0].Err != nil {
+		t.Fatal(results, err)
+	}
+	if out := o.run(0, "cluster", "elect", "--unclean", "by-command", "-x"); !regexp.MustCompile(`by-command +0 +- +5\n`).MatchString(out) {
+		t.Errorf("the command reports:\n%s", out)
+	}
+	for _, topic := range topics {
+		if out := o.run(0, "consume", topic, "--from-beginning", "--exit"); out != "a\nb\n" {
+			t.Errorf("%s has the records %q", topic, out)
+		}
 	}
 }
 

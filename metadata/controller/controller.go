@@ -66,6 +66,8 @@ type Controller struct {
 	opts     Options
 	limits   progress.Limits
 	sessions map[int32]*session
+	// uncleanWaits says since when the unclean elections of partitions have waited for log ends; see unclean.go.
+	uncleanWaits map[partitionKey]time.Time
 }
 
 // session is what the controller remembers of a broker that sends heartbeats.
@@ -154,13 +156,16 @@ func New(opts Options) *Controller {
 	if opts.NewKey == nil {
 		opts.NewKey = keys.New
 	}
-	return &Controller{opts: opts, limits: progress.LimitsOf(opts.SessionTimeout), sessions: map[int32]*session{}}
+	return &Controller{opts: opts, limits: progress.LimitsOf(opts.SessionTimeout), sessions: map[int32]*session{}, uncleanWaits: map[partitionKey]time.Time{}}
 }
 
 // Activate gives every registered broker a fresh session. It is called when a controller takes over, and after a pause in
 // which the controller could not receive heartbeats.
 func (c *Controller) Activate(m *metadata.Image) {
 	clear(c.sessions)
+	for key := range c.uncleanWaits { // the reports are gone with the sessions
+		c.uncleanWaits[key] = c.opts.Now()
+	}
 	for _, b := range m.Brokers() {
 		c.sessions[b.ID] = &session{epoch: b.Epoch, lastHeard: c.opts.Now(), imageVersion: -1, shutdownVersion: -1, isInherited: true,
 			isFencedEarly: b.Fenced && !b.InControlledShutdown}

@@ -229,17 +229,6 @@ func (b *partitionChange) electEligible() int32 {
 	return metadata.NoLeader
 }
 
-// uncleanCandidates returns the replicas in the order in which an unclean election tries them.
-func (b *partitionChange) uncleanCandidates() []int32 {
-	var first []int32
-	for _, r := range b.lastKnown {
-		if slices.Contains(b.replicas, r.broker) {
-			first = append(first, r.broker)
-		}
-	}
-	return append(first, without(b.replicas, first)...)
-}
-
 // setEligible sets the lists in a record whose other fields are complete.
 func (b *partitionChange) setEligible(r *metadata.PartitionChangeRecord) {
 	if r.ISR == nil && b.partition.Eligible == nil && !b.awaitsReports {

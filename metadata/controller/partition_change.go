@@ -16,7 +16,7 @@ const (
 	_ electionRule = iota
 	// electPreferred elects the preferred replica if it can lead without data loss.
 	electPreferred
-	// electUnclean is like the zero rule, but elects the first live replica if no in-sync replica can lead.
+	// electUnclean is like the zero rule, but elects the live replica whose log goes furthest if no in-sync replica can lead.
 	electUnclean
 )
 
@@ -57,6 +57,8 @@ type partitionChange struct {
 	synced, bypassed []int32
 
 	awaitsReports bool // see unknown_end.go
+
+	awaitsLogEnds bool // an unclean election has been put off; see unclean.go
 }
 
 func (c *Controller) newPartitionChange(m *metadata.Image, t *metadata.Topic, number int32) *partitionChange {
@@ -170,6 +172,9 @@ func (b *partitionChange) applyElection(r *metadata.PartitionChangeRecord) {
 
 func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 	if b.awaitsReports {
+		if b.waitForLogEnds() {
+			return metadata.NoLeader, false
+		}
 		if id := b.electAfterReports(); id != metadata.NoLeader || b.rule != electUnclean {
 			return id, false
 		}
@@ -192,14 +197,11 @@ func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 	if id := b.electByMajority(); id != metadata.NoLeader {
 		return id, false
 	}
-	if b.rule == electUnclean {
-		for _, id := range b.uncleanCandidates() {
-			if b.mayLead(id) {
-				return id, true
-			}
-		}
+	if b.rule != electUnclean || b.waitForLogEnds() {
+		return metadata.NoLeader, false
 	}
-	return metadata.NoLeader, false
+	leader = b.electFurthest()
+	return leader, leader != metadata.NoLeader
 }
 
 // leaderOrSuccessor returns the leader if it qualifies, or else the best replica that does, or NoLeader.

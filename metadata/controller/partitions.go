@@ -189,6 +189,9 @@ func (c *Controller) electLeader(m *metadata.Image, topic string, number int32, 
 		b.beginHandOver().isForPreferred = true
 		return nil, ErrHandingOver
 	}
+	if b.awaitsLogEnds {
+		return nil, ErrAwaitingLogEnds
+	}
 	if record != nil {
 		return record, nil
 	}
@@ -295,7 +298,7 @@ func (c *Controller) cancelReassignment(m *metadata.Image, topic string, b *part
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment, "Unable to revert partition assignment for %s:%d because "+
 				"it would require an unclean leader election.", topic, b.number)
 		}
-		b.isr = []int32{b.replicas[0]}
+		b.isr = []int32{b.furthestFirst()[0]}
 		b.isUnclean = true
 	}
 	b.allowUncleanByConfig()

@@ -20,7 +20,7 @@ func (b *partitionChange) awaitReports() {
 	b.awaitsReports = len(b.synced) == 0 && len(b.replicas) > 1 && keepsEligibleReplicas(b.image)
 }
 
-// electAfterReports returns the replica whose log goes furthest, or NoLeader while a report is missing. An unclean election does not wait.
+// electAfterReports returns the replica whose log goes furthest, or NoLeader while a report is missing. An unclean election needs none.
 func (b *partitionChange) electAfterReports() int32 {
 	last := b.partition.ISR[0]
 	best := lastKnownReplica{broker: metadata.NoLeader}

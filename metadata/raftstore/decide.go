@@ -475,6 +475,9 @@ func (s *Store) tick(balance bool) (more bool) {
 	for !s.isOutOfReach() && s.proposeWithoutCommand(s.controller.FenceStale(s.Image())) {
 		// Fence one broker at a time, until no expired session is left.
 	}
+	if !s.isOutOfReach() { // no report can arrive, so the election would choose blindly
+		s.proposeWithoutCommand(s.controller.ElectAfterWait(s.Image()))
+	}
 	if !balance {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -11,14 +12,15 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// ElectLeaders implements metadata.Store. It waits for the elections that need a hand-over.
+// ElectLeaders implements metadata.Store. It waits for the elections that need a hand-over, or the ends of logs.
 func (s *Store) ElectLeaders(ctx context.Context, c metadata.ElectLeaders) ([]metadata.PartitionResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	results, err := electLeadersCommand.run(ctx, s, c)
+	s.repeatUncleanElections(ctx, results)
 	before, hasWaited := s.Image(), false
 	for i := range results {
-		if r := &results[i]; errors.Is(r.Err, controller.ErrHandingOver) {
+		if r := &results[i]; c.Type == metadata.ElectPreferred && errors.Is(r.Err, controller.ErrHandingOver) {
 			r.Err = s.awaitPreferredLeader(ctx, r.TopicPartition, before.Partition(r.TopicPartition))
 			hasWaited = true
 		}
@@ -27,6 +29,36 @@ func (s *Store) ElectLeaders(ctx context.Context, c metadata.ElectLeaders) ([]me
 		s.awaitOtherBrokers(ctx)
 	}
 	return results, err
+}
+
+// uncleanRetryInterval is short beside the interval of the heartbeats that an unclean election waits for.
+const uncleanRetryInterval = 200 * time.Millisecond
+
+// repeatUncleanElections repeats the elections that wait for the ends of logs, until each one has another result.
+func (s *Store) repeatUncleanElections(ctx context.Context, results []metadata.PartitionResult) {
+	for {
+		var waiting []*metadata.PartitionResult
+		c := metadata.ElectLeaders{Type: metadata.ElectUnclean}
+		for i := range results {
+			if r := &results[i]; errors.Is(r.Err, controller.ErrAwaitingLogEnds) {
+				waiting, c.Partitions = append(waiting, r), append(c.Partitions, r.TopicPartition)
+			}
+		}
+		if len(waiting) == 0 {
+			return
+		}
+		var again []metadata.PartitionResult
+		var err error = protocol.ErrRequestTimedOut
+		if pace.Sleep(ctx, uncleanRetryInterval) == nil {
+			again, err = electLeadersCommand.run(ctx, s, c)
+		}
+		for i, r := range waiting {
+			r.Err = err
+			if err == nil {
+				r.Err = again[i].Err
+			}
+		}
+	}
 }
 
 // awaitPreferredLeader waits for the end of the leadership that is handed over, and returns the result of the election.
