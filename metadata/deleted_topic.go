@@ -303,6 +303,7 @@ func (d *Draft) forgetDeleted(id protocol.UUID) {
 	if d.next.deleted.get(id) != nil {
 		d.setDeleted(id, nil)
 		d.removeKeys(id)
+		d.removeMarks(id)
 	}
 	if d.next.expired.get(id) != nil {
 		removeEntry(&d.next.expired, id, d.token)

@@ -304,6 +304,7 @@ func (d *Draft) removeTopic(r *RemoveTopicRecord) error {
 	d.removeRemoteLogs(t)
 	if d.next.deleted.get(t.ID) == nil {
 		d.removeKeys(t.ID)
+		d.removeMarks(t.ID)
 		d.addExpired(t)
 	}
 	d.next.partitionCount -= len(t.Partitions)

@@ -7,6 +7,8 @@ import "slices"
 //
 // A producer that was overlooked creates its topic again, and would then write in clear. That can happen long after the cluster has
 // forgotten the [DeletedTopic], or right after a purge. The names are stored as settings, because earlier versions keep those of any type.
+//
+// The resources of this type that have a name hold [TopicMarks].
 const EncryptedNamesResource ResourceType = 127
 
 // WithEncryptionOfNamesake returns a topic that a broker is about to create automatically. It is encrypted if the last deleted topic with

@@ -144,6 +144,8 @@ type NewTopic struct {
 	ReplicationFactor int16
 	Assignments       []ReplicaAssignment
 	Configs           []ConfigEntry
+	// GrowsTo is set if a broker has lowered a ReplicationFactor that no one has chosen. It becomes [TopicMarks.Replicas].
+	GrowsTo int16
 }
 
 // ReplicaAssignment is a manual assignment of one partition to brokers.
@@ -168,8 +170,9 @@ type CreateTopicResult struct {
 	ID                protocol.UUID
 	Partitions        int32
 	ReplicationFactor int16
-	Configs           map[string]string // only the keys that were set explicitly
+	Configs           map[string]string // only the keys that are stored
 	Err               error
+	HasDefaultMinISR  bool // see [Image.HasDefaultMinISR]
 }
 
 // TopicRef names a topic by name or by id, not both.
@@ -272,6 +275,8 @@ type AlterReassignments struct {
 	// KeepReplicationFactor rejects reassignments that would change the number of replicas
 	// (AllowReplicationFactorChange=false in request version 1).
 	KeepReplicationFactor bool
+	// IsGrowth is true if a broker adds the replicas of [TopicMarks.Replicas]. Any other reassignment ends that mark.
+	IsGrowth bool
 }
 
 // ReassignmentState is a reassignment in progress.

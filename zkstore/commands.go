@@ -188,7 +188,7 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 		func(kept []metadata.ConfigAlteration) ([]metadata.ConfigResult, error) {
 			in.Alterations = kept
 			return runItems(ctx, s.runOnAnyBroker, rejectConfig, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult) {
-				records, results := c.IncrementalAlterConfigs(m, in)
+				records, results := s.forSettings(c).IncrementalAlterConfigs(m, in)
 				return s.limitTopicSettings(m, records, results)
 			})
 		})
@@ -211,7 +211,7 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 		func(kept []metadata.ConfigReplacement) ([]metadata.ConfigResult, error) {
 			in.Replacements = kept
 			return runItems(ctx, s.runOnAnyBroker, rejectConfig, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult) {
-				records, results := c.AlterConfigs(m, in)
+				records, results := s.forSettings(c).AlterConfigs(m, in)
 				return s.limitTopicSettings(m, records, results)
 			})
 		})

@@ -23,6 +23,8 @@ func (s *Store) watchLoop() {
 		<-s.closing
 		cancel()
 	}()
+	defaults := s.newDefaultsKeeper()
+	defer defaults.stop()
 	for failures := 0; ; {
 		s.mu.Lock()
 		session := s.session
@@ -53,6 +55,8 @@ func (s *Store) watchLoop() {
 			}
 			s.balanceTimer.Reset(s.opts.RebalanceInterval)
 			s.mu.Unlock()
+		case <-defaults.timer.C:
+			defaults.run()
 		case <-session.ended:
 			s.renewSession(ctx)
 			failures = 0

@@ -70,6 +70,9 @@ type (
 		Config  map[string]string `json:"config"`
 		// Passwords is written only by Barnabas, for users. Its keys are those of the credentials in Config.
 		Passwords map[string]passwordHistory `json:"barnabas_passwords,omitempty"`
+		// Marks is written only by Barnabas, for topics. Any other program drops it with its next change of the settings, and the topic
+		// then keeps what it has.
+		Marks marksNode `json:"barnabas_marks,omitzero"`
 	}
 	changeNode struct {
 		Version    int    `json:"version"`

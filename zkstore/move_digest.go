@@ -20,7 +20,8 @@ import (
 func (m *Metadata) digest(passwords *PasswordEncoder) string {
 	records := slices.DeleteFunc(slices.Collect(m.Image.Records()), func(r metadata.Record) bool {
 		c, ok := r.(*metadata.ConfigRecord)
-		return ok && c.Resource.Type == metadata.BrokerResource && passwords.IsPassword != nil && passwords.IsPassword(c.Name)
+		isPassword := ok && c.Resource.Type == metadata.BrokerResource && passwords.IsPassword != nil && passwords.IsPassword(c.Name)
+		return isPassword || (ok && c.Resource.HasMarks()) // brokers of earlier versions read no marks
 	})
 	sum := sha256.Sum256(fmt.Appendf(metadata.AppendRecords(nil, records), "%q %q", m.storedBrokerConfigs, m.Unfinished))
 	return hex.EncodeToString(sum[:])

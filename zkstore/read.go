@@ -377,7 +377,11 @@ func (r *reader) decodeConfigChanges(resource metadata.ConfigResource, path stri
 			return nil, err
 		}
 	}
-	return r.configChanges(resource, node.Config), nil
+	records := r.configChanges(resource, node.Config)
+	if resource.Type == metadata.TopicResource {
+		records = append(records, r.markChanges(resource.Name, node.Marks)...)
+	}
+	return records, nil
 }
 
 // configChanges returns the records that give a resource the settings that its znode has now.

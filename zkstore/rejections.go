@@ -109,6 +109,9 @@ func (all rejections) dropRecords(m *metadata.Image, records []metadata.Record) 
 		case *metadata.PartitionChangeRecord:
 			return isRejected(r.TopicID)
 		case *metadata.ConfigRecord:
+			if id, ok := r.MarkedTopic(); ok {
+				return isRejected(id)
+			}
 			return all[r.Resource] != nil
 		}
 		return false

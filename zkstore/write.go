@@ -132,7 +132,7 @@ func (t *transaction) writeNewTopics(image *metadata.Image, topics []*metadata.T
 		topic := topics[i]
 		path := configPath + "/topics/" + topic.Name
 		_, stat, err := t.store.session.peek(path) // an earlier topic with the same name may have left it behind
-		steps[i] = step{t.store.put(path, configData(image.Config(metadata.TopicResource, topic.Name)), stat),
+		steps[i] = step{t.store.put(path, topicConfigData(image, topic), stat),
 			t.store.creation(topicsPath+"/"+topic.Name, encode(topicNodeOf(topic)))}
 		return rejectionOfRead(path, err)
 	})
@@ -192,7 +192,7 @@ func (t *transaction) writePartitions(delta *metadata.Delta, created map[string]
 
 // writeConfigs writes the settings that changed. Those of a topic or a broker are in one step with their notification.
 func (t *transaction) writeConfigs(delta *metadata.Delta, isDone func(topic string) bool) {
-	resources := slices.DeleteFunc(slices.Clone(delta.Configs), func(r metadata.ConfigResource) bool {
+	resources := slices.DeleteFunc(withRemarkedTopics(delta), func(r metadata.ConfigResource) bool {
 		_, isStored := configPathOf(r)
 		return !isStored || (r.Type == metadata.TopicResource && isDone(r.Name))
 	})
@@ -225,7 +225,11 @@ func (t *transaction) writeConfigs(delta *metadata.Delta, isDone func(topic stri
 			steps[i] = t.store.groupConfigStep(path, config, stat)
 			return err
 		}
-		steps[i] = step{t.store.put(path, configData(config), stat), t.store.notification(path)}
+		data := configData(config)
+		if topic := delta.After.Topic(resource.Name); resource.Type == metadata.TopicResource && topic != nil {
+			data = topicConfigData(delta.After, topic)
+		}
+		steps[i] = step{t.store.put(path, data, stat), t.store.notification(path)}
 		return err
 	})
 	if records := slices.Concat(stale...); err == nil && len(records) > 0 {

@@ -19,7 +19,7 @@ const autoCreateTimeout = 30 * time.Second
 func (h *Handlers) autoCreation(names ...string) metadata.CreateTopics {
 	c := metadata.CreateTopics{OnDemand: true}
 	for _, name := range names {
-		c.Topics = append(c.Topics, h.Config().WithTieringDefault(h.autoCreatedTopicSpec(name)))
+		c.Topics = append(c.Topics, h.Config().WithTieringDefault(h.withGrowth(h.autoCreatedTopicSpec(name))))
 	}
 	return c
 }

@@ -109,7 +109,8 @@ func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t m
 		if image.Topic(name) == nil {
 			return nil, protocol.ErrUnknownTopicOrPartition
 		}
-		return h.describeTopic(image, image.Topic(name), image.Config(t, name), keys), nil
+		entries := h.describeTopic(image, image.Topic(name), image.Config(t, name), keys)
+		return h.withDefaultMinISR(entries, image.HasDefaultMinISR(image.Topic(name))), nil
 	case metadata.BrokerResource:
 		if name == "" {
 			return append(c.DescribeBrokerDefault(keys), describeAuditHeads(image, keys)...), nil
@@ -117,7 +118,7 @@ func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t m
 		if err := h.checkIsThisBroker(name); err != nil {
 			return nil, err
 		}
-		return append(c.DescribeBroker(keys), h.opts.Reports(r, keys)...), nil
+		return append(h.withDefaultsOfNewTopics(image, c.DescribeBroker(keys)), h.opts.Reports(r, keys)...), nil
 	case metadata.BrokerLoggerResource:
 		if name == "" {
 			return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Broker id must not be empty")

@@ -156,7 +156,7 @@ func (h *Handlers) createTopicResponseEntry(r *network.Request, res *metadata.Cr
 		out.ConfigErrorCode = request.ErrorCode(network.ErrResponseTooLarge) // the topic has been created nevertheless
 		return out
 	}
-	for _, e := range h.describeTopic(h.Image(), nil, res.Configs, nil) {
+	for _, e := range h.withDefaultMinISR(h.describeTopic(h.Image(), nil, res.Configs, nil), res.HasDefaultMinISR) {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name = e.Name
 		c.Value = e.Value

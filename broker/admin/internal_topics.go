@@ -49,16 +49,49 @@ type GrowingTopic struct {
 	MinISR   int // its own min.insync.replicas once it has all replicas; 0 if it has none
 }
 
+// FullGrown returns what a topic has once it has all replicas. Replicas is -1 unless it is an internal topic.
+func FullGrown(c *config.Config, topic string) GrowingTopic {
+	b := c.Broker()
+	_, factor := replicationFactorSetting(b, topic)
+	t := GrowingTopic{Name: topic, Replicas: int(factor)}
+	switch topic {
+	case metadata.TransactionStateTopic:
+		t.MinISR = min(int(b.Transaction.StateLogMinISR), t.Replicas)
+	case metadata.ShareStateTopic:
+		t.MinISR = min(int(b.ShareState.MinISR), t.Replicas)
+	}
+	return t
+}
+
 // GrowingTopics returns the internal topics for which [config.Config.GrowsWithBrokers] is true. They may not exist.
 func GrowingTopics(c *config.Config) (topics []GrowingTopic) {
-	b := c.Broker()
-	for _, t := range []GrowingTopic{{Name: metadata.OffsetsTopic}, {Name: metadata.TransactionStateTopic, MinISR: int(b.Transaction.StateLogMinISR)},
-		{Name: metadata.ShareStateTopic, MinISR: int(b.ShareState.MinISR)}, {Name: metadata.SchemasTopic}} {
-		if key, factor := replicationFactorSetting(b, t.Name); key != "" && c.GrowsWithBrokers(key) {
-			topics = append(topics, GrowingTopic{t.Name, int(factor), min(t.MinISR, int(factor))})
+	for _, name := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic, metadata.SchemasTopic} {
+		if key, _ := replicationFactorSetting(c.Broker(), name); key != "" && c.GrowsWithBrokers(key) {
+			topics = append(topics, FullGrown(c, name))
 		}
 	}
 	return topics
+}
+
+// ChosenReplicationFactor returns the replication factor that a broker's configuration chooses for a topic, or 0.
+func ChosenReplicationFactor(c *config.Config, topic string) int {
+	switch key, factor := replicationFactorSetting(c.Broker(), topic); {
+	case key == "":
+		return int(c.ReplicaDefaults().Factor)
+	case c.IsChosen(key):
+		return int(factor)
+	}
+	return 0
+}
+
+// withGrowth lets an internal topic get its other replicas later, if this broker has expected to stay alone. Other brokers may
+// only be late. The topics of a container grow anyway.
+func (h *Handlers) withGrowth(t metadata.NewTopic) metadata.NewTopic {
+	c := h.Config()
+	if key, wanted := replicationFactorSetting(c.Broker(), t.Name); key != "" && !c.IsChosen(key) && !c.GrowsWithBrokers(key) {
+		t.GrowsTo = wanted
+	}
+	return t
 }
 
 // initialReplicationFactor returns how many replicas a topic gets if it is created on demand now, or -1 for the controller's default.
@@ -142,7 +175,7 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 	}
 	// The entry does not come first, because this may be the topic that stores it.
 	h.Audit.RecordDone(audit.OwnChange{API: "CreateTopics", Changes: []audit.Change{{Resource: "Topic:" + name, What: "create on demand"}}})
-	if lowered && !h.Config().GrowsWithBrokers(key) {
+	if lowered && h.Config().IsChosen(key) {
 		h.Logger.Info("an internal topic has only as many replicas as there are brokers. After adding brokers, add replicas with barnabas cluster reassign",
 			"topic", name, key, wanted)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -161,6 +162,9 @@ func settingsFromEntries(entries []config.Entry) Settings {
 		d[key] = config.Entry{Name: key, Value: &config.Lookup(config.ScopeBroker, key).Default, Source: kmsg.ConfigSourceDefaultConfig}
 	}
 	for _, e := range entries {
+		if e.Name == metadata.MinISRKey && e.Source == kmsg.ConfigSourceDefaultConfig {
+			e.Value = &config.Lookup(config.ScopeBroker, e.Name).Default // a broker describes what a new topic would get
+		}
 		d[e.Name] = e
 	}
 	s := Settings{}

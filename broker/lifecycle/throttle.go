@@ -61,14 +61,24 @@ func (t *replicationThrottle) bytesPerSecond(tp protocol.TopicPartition) int64 {
 	return rate
 }
 
-// reassignmentRate returns barnabas.reassignment.bytes.per.second if it applies to a partition, and otherwise 0.
+// growthRate is the limit for the replicas that the cluster adds by itself, unless barnabas.reassignment.bytes.per.second has one. No
+// operator has chosen the time of that copy, so it must leave the disks and the network to the clients.
+const growthRate = 50 << 20
+
+// reassignmentRate returns the limit for a replica that a reassignment adds to this broker, and otherwise 0.
 func (t *replicationThrottle) reassignmentRate(tp protocol.TopicPartition) int64 {
-	if rate := t.c.Config().Broker().Replication.ReassignmentRate; t.reassigned != nil && rate > 0 {
-		if p := t.c.Image().Partition(tp); p != nil && slices.Contains(p.Adding, t.c.NodeID) {
-			return rate
-		}
+	if t.reassigned == nil {
+		return 0
 	}
-	return 0
+	// On ZooKeeper, only the controller's image shows a reassignment. The role of a replica shows it on each broker.
+	if p := t.c.Replicas.Get(tp.Topic, tp.Partition); p == nil || !slices.Contains(p.Role().Adding, t.c.NodeID) {
+		return 0
+	}
+	rate, image := t.c.Config().Broker().Replication.ReassignmentRate, t.c.Image()
+	if topic := image.Topic(tp.Topic); rate == 0 && topic != nil && image.Marks(topic.ID).Replicas > 0 {
+		return growthRate
+	}
+	return rate
 }
 
 // Wait implements replication.Throttle.

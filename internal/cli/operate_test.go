@@ -103,15 +103,13 @@ func TestRollingRestart(t *testing.T) {
 	o.expect(`"x" is not the id of a broker`, o.run(2, "cluster", "can-restart", "x"))
 }
 
-// The internal topic was created by a consumer when the cluster had only one broker.
+// The internal topic has no mark by which it would grow, like one from an earlier version.
 func TestStatusNamesInternalTopicsWithTooFewReplicas(t *testing.T) {
 	voters := []string{peers.HoldAddress(t)}
 	const partitions = "offsets.topic.num.partitions=2"
 	brokers := []*brokertest.Broker{brokertest.Start(t, testkit.QuorumNode(1, "broker,controller", voters, partitions)...)}
 	o := newOperator(t, brokers)
-	o.run(0, "topic", "create", "orders")
-	o.run(0, "produce", "orders", "hello")
-	o.run(0, "consume", "orders", "--group", "billing", "--from-beginning", "--max", "1")
+	o.run(0, "topic", "create", "__consumer_offsets", "-p", "2", "-r", "1", "-c", "cleanup.policy=compact")
 	o.expect("healthy", o.run(0, "cluster", "status"))
 	brokertest.Start(t, testkit.QuorumNode(2, "broker", voters, partitions)...)
 	advice := "barnabas cluster reassign __consumer_offsets --replicas 2 --execute"
@@ -159,7 +157,7 @@ func TestFromOneNodeToThree(t *testing.T) {
 		brokers = append(brokers, brokertest.Start(t, configuration(node)...))
 	}
 	o = newOperator(t, brokers)
-	o.expect("__consumer_offsets has 1 replica", o.run(0, "cluster", "status", "--wait", "1m", "--available"))
+	o.run(0, "cluster", "status", "--wait", "1m", "--available", "--brokers", "3")
 	o.run(0, "cluster", "reassign", "--all-topics", "--replicas", "3", "--execute", "--wait", "1m")
 	o.run(0, "cluster", "balance", "--leaders", "--execute")
 	status := o.run(0, "cluster", "status", "--wait", "1m")

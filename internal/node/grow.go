@@ -1,93 +1,203 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/balance"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
 	growInterval = time.Second
-	// growTimeout limits one step, and is the pause after one that has failed.
-	growTimeout = 30 * time.Second
+	growTimeout  = 30 * time.Second // of one step
 )
 
-// growInternalTopics adds replicas to the [admin.GrowingTopics] as brokers arrive, until ctx ends. One broker of the cluster acts.
-func (n *Node) growInternalTopics(ctx context.Context) {
-	topics := admin.GrowingTopics(n.opts.Config)
-	for pause := growInterval; len(topics) > 0 && pace.Sleep(ctx, pause) == nil; {
-		pause = growInterval
-		for _, t := range topics {
-			if err := n.growTopic(ctx, t); err != nil && ctx.Err() == nil {
-				n.logger.Warn("cannot add replicas to an internal topic; it is tried again later", "topic", t.Name, "err", err)
-				pause = growTimeout
+// growPauses follow the steps that have added nothing, although brokers are there: a step has failed, or there is no room.
+var growPauses = pace.Backoff{First: 2 * time.Second, Max: time.Minute}
+
+// growTopics adds replicas to topics as brokers arrive, until ctx ends: to those with [metadata.TopicMarks.Replicas], and to the
+// [admin.GrowingTopics] of containers. One broker of the cluster acts. While no topic can grow, it waits for the metadata to change.
+func (n *Node) growTopics(ctx context.Context) {
+	changed := make(chan struct{}, 1)
+	cancel := n.store.Subscribe(func(_ *metadata.Delta, image *metadata.Image) {
+		if image.HasSeveralBrokers() {
+			select {
+			case changed <- struct{}{}:
+			default:
 			}
+		}
+	})
+	defer cancel()
+	for stalls, lastError := 0, ""; ; {
+		pause := growInterval
+		if stalls > 0 {
+			pause = growPauses.After(stalls)
+		} else {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+		if pace.Sleep(ctx, pause) != nil {
+			return
+		}
+		isStalled, err := n.growOnce(ctx)
+		if err != nil && ctx.Err() == nil && err.Error() != lastError {
+			lastError = err.Error()
+			n.logger.Warn("cannot add replicas to topics whose replication factor is not set; it is tried again later", "err", err)
+		}
+		stalls++
+		if !isStalled {
+			stalls = 0
 		}
 	}
 }
 
-// growTopic adds at most one replica to each partition. Before the last one it raises min.insync.replicas, which the topic's
-// creation has capped. Two replicas are in sync by then, so writes continue, and a crash between both steps loses neither.
-func (n *Node) growTopic(ctx context.Context, t admin.GrowingTopic) error {
-	image := n.store.Image()
-	if image.Topic(t.Name) == nil || len(image.Brokers()) < 2 || !n.hasLowestLiveID() {
-		return nil
+// isInChargeOfGrowth reports whether this broker adds the replicas. On ZooKeeper, only the controller can reassign partitions.
+func (n *Node) isInChargeOfGrowth() bool {
+	if _, onZooKeeper := metadata.Serving(n.store).(metadata.ZooKeeperStore); onZooKeeper {
+		return n.store.Image().ControllerID() == n.NodeID()
 	}
-	moves := balance.Grow(image, image.Topic(t.Name), t.Replicas)
-	if len(moves) == 0 {
-		return nil
+	return n.hasLowestLiveID()
+}
+
+// growOnce adds at most one replica to each partition. It reports whether brokers could have got replicas, and none has.
+func (n *Node) growOnce(ctx context.Context) (isStalled bool, err error) {
+	if !n.isInChargeOfGrowth() {
+		return false, nil
 	}
-	var command metadata.AlterReassignments
-	for _, m := range moves {
-		name := protocol.TopicPartition{Topic: m.Topic, Partition: m.Partition}
-		command.Reassignments = append(command.Reassignments, metadata.Reassignment{TopicPartition: name, Replicas: m.To})
-	}
-	replicas := len(moves[0].To)
-	minISR, _ := strconv.Atoi(image.Config(metadata.TopicResource, t.Name)[minISRKey])
-	if t.MinISR == 0 && minISR == 0 && t.Replicas >= 3 && !n.broker.Config().IsChosen(minISRKey) {
-		t.MinISR = 2 // the controller would have given it this value if all brokers had been there at its creation
-	}
-	raisesMinISR := replicas == t.Replicas && minISR < t.MinISR
-	change := audit.Change{Resource: "Topic:" + t.Name, What: fmt.Sprintf("grow to %d replicas", replicas)}
-	if raisesMinISR {
-		change.What += fmt.Sprintf(", set %s=%d", minISRKey, t.MinISR)
-	}
-	n.logger.Info("adding replicas to an internal topic whose replication factor is not set", "topic", t.Name, "replicas", replicas)
 	ctx, cancel := context.WithTimeout(ctx, growTimeout)
 	defer cancel()
-	return n.broker.Audit.Administer(audit.OwnChange{API: "AlterPartitionReassignments", Changes: []audit.Change{change}}, func() error {
-		if raisesMinISR {
-			if err := n.setMinISR(ctx, t.Name, t.MinISR); err != nil {
-				return err
+	image := n.store.Image()
+	ofContainer, marked := n.growingTopics(image)
+	// The internal topics of a container come first. They are small, and they have no marks, because they may be older than marks are.
+	if moves := balance.Grow(image, ofContainer, nil); len(moves) > 0 {
+		return n.addReplicas(ctx, image, moves, false)
+	}
+	if len(balance.Grow(image, marked, nil)) == 0 {
+		return false, nil
+	}
+	room, err := n.roomForGrowth(ctx)
+	if err != nil {
+		return true, err
+	}
+	moves := balance.Grow(image, marked, room)
+	if len(moves) == 0 {
+		return true, nil
+	}
+	return n.addReplicas(ctx, image, moves, true)
+}
+
+// growingTopics returns the topics that lack replicas. A factor that the operator has set since their creation limits them.
+func (n *Node) growingTopics(image *metadata.Image) (ofContainer, marked []balance.Growth) {
+	for _, g := range admin.GrowingTopics(n.opts.Config) {
+		if t := image.Topic(g.Name); t != nil {
+			ofContainer = append(ofContainer, balance.Growth{Topic: t, Replicas: g.Replicas})
+		}
+	}
+	for t, marks := range image.MarkedTopics() {
+		if marks.Replicas > 0 {
+			limit := cmp.Or(admin.ChosenReplicationFactor(n.opts.Config, t.Name), marks.Replicas)
+			marked = append(marked, balance.Growth{Topic: t, Replicas: min(marks.Replicas, limit)})
+		}
+	}
+	return ofContainer, marked
+}
+
+// roomForGrowth asks the brokers for their disks. A tenant keeps a fifth of its limit, because its producers fail once it is full.
+func (n *Node) roomForGrowth(ctx context.Context) (*balance.Room, error) {
+	cluster, closeCluster, err := balance.Connect(n.opts.Env.Network, n.broker.Config(), n.interBrokerAddress())
+	if err != nil {
+		return nil, err
+	}
+	defer closeCluster()
+	var room balance.Room
+	room.Sizes, room.Free, err = cluster.ReplicaSizes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rules, err := tenant.Parse(tenant.Stored(n.store.Image()), config.TenantSettings{Current: n.broker.Config})
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range n.broker.MeasureTenants(ctx) {
+		if limit, ok := t.Limits[tenant.MaxStoredBytes]; ok {
+			owns := func(topic string) bool {
+				return slices.ContainsFunc(rules.Of(topic), func(owner *tenant.Tenant) bool { return owner.Prefix == t.Prefix })
 			}
+			room.Limits = append(room.Limits, balance.TenantRoom{Owns: owns, Bytes: limit - limit/5 - t.StoredBytes})
+		}
+	}
+	return &room, nil
+}
+
+// addReplicas starts moves, and returns the results of growOnce.
+//
+// Before the last replica of an internal topic, it raises the min.insync.replicas that the topic's creation has capped. Two replicas
+// are in sync by then, so writes continue, and a crash between both steps loses neither.
+func (n *Node) addReplicas(ctx context.Context, image *metadata.Image, moves []ops.Move, areMarked bool) (isStalled bool, err error) {
+	command := metadata.AlterReassignments{IsGrowth: areMarked}
+	var changes []audit.Change
+	var raises metadata.IncrementalAlterConfigs
+	for i, m := range moves {
+		name := protocol.TopicPartition{Topic: m.Topic, Partition: m.Partition}
+		command.Reassignments = append(command.Reassignments, metadata.Reassignment{TopicPartition: name, Replicas: m.To})
+		if i > 0 && moves[i-1].Topic == m.Topic {
+			continue
+		}
+		change := audit.Change{Resource: "Topic:" + m.Topic, What: fmt.Sprintf("grow to %d replicas", len(m.To))}
+		present, _ := strconv.Atoi(image.Config(metadata.TopicResource, m.Topic)[metadata.MinISRKey])
+		if full := admin.FullGrown(n.opts.Config, m.Topic); len(m.To) == full.Replicas && present < full.MinISR {
+			change.What += fmt.Sprintf(", set %s=%d", metadata.MinISRKey, full.MinISR)
+			raises.Alterations = append(raises.Alterations, metadata.ConfigAlteration{
+				Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: m.Topic},
+				Changes:  []metadata.ConfigChange{{Name: metadata.MinISRKey, Op: metadata.ConfigSet, Value: new(strconv.Itoa(full.MinISR))}},
+			})
+		}
+		changes = append(changes, change)
+	}
+	n.logger.Info("adding replicas to topics whose replication factor is not set", "topic", moves[0].Topic, "topics", len(changes), "partitions", len(moves))
+	isStalled = true
+	err = n.broker.Audit.Administer(audit.OwnChange{API: "AlterPartitionReassignments", Changes: changes}, func() error {
+		if err := n.alterSettings(ctx, raises); err != nil {
+			return err
 		}
 		results, err := n.store.AlterPartitionReassignments(ctx, command)
+		isStalled = !slices.ContainsFunc(results, func(r metadata.PartitionResult) bool { return r.Err == nil })
 		for _, r := range results {
-			if r.Err != nil {
-				return r.Err
-			}
+			err = cmp.Or(err, r.Err)
 		}
 		return err
 	})
+	return isStalled, err
 }
 
-const minISRKey = "min.insync.replicas"
-
-func (n *Node) setMinISR(ctx context.Context, topic string, count int) error {
-	results, err := n.store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
-		Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: topic},
-		Changes:  []metadata.ConfigChange{{Name: minISRKey, Op: metadata.ConfigSet, Value: new(strconv.Itoa(count))}},
-	}}})
-	if err != nil {
-		return err
+func (n *Node) alterSettings(ctx context.Context, command metadata.IncrementalAlterConfigs) error {
+	if len(command.Alterations) == 0 {
+		return nil
 	}
-	return results[0].Err
+	results, err := n.store.IncrementalAlterConfigs(ctx, command)
+	for _, r := range results {
+		err = cmp.Or(err, r.Err)
+	}
+	return err
+}
+
+// isGrowing reports whether a topic is still to get replicas.
+func (n *Node) isGrowing(topic string) bool {
+	image := n.store.Image()
+	t := image.Topic(topic)
+	return t != nil && image.Marks(t.ID).Replicas > 0
 }

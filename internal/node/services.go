@@ -61,7 +61,7 @@ func (n *Node) openServices() {
 	b.OnDenial = n.recorder.RecordDenial
 
 	balancer := &balance.Balancer{Config: b.Config, Address: n.interBrokerAddress(), Network: n.opts.Env.Network,
-		InCharge: n.hasLowestLiveID, Logger: n.namedLogger("balance")}
+		InCharge: n.hasLowestLiveID, IsGrowing: n.isGrowing, Logger: n.namedLogger("balance")}
 	reporter := &cruisecontrol.Reporter{NodeID: b.NodeID, Config: b.Config, Image: b.Image, Replicas: b.Replicas, Load: b.Load,
 		Address: n.interBrokerAddress(), Network: n.opts.Env.Network, Logger: n.namedLogger("cruisecontrol")}
 
@@ -100,7 +100,7 @@ func (n *Node) startServices() (stop func()) {
 			running.Go(func() { s.Run(ctx) })
 		}
 	}
-	running.Go(func() { n.growInternalTopics(ctx) })
+	running.Go(func() { n.growTopics(ctx) })
 	running.Go(func() { n.storeHolds(ctx) })
 	running.Go(func() { n.initial.createInBackground(ctx) })
 	return func() {

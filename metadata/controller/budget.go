@@ -146,10 +146,11 @@ func isUrgentSetting(t *metadata.Topic, key, value string) bool {
 }
 
 // The limits of replicas, in percent of [metadata.Budget.MaxReplicas]. Moves get more, so that full brokers can still take over
-// from a failed one.
+// from a failed one. The growth of topics gets less: no one has asked for it, so it must leave room for new topics.
 const (
 	newReplicasPercent   = 100
 	movedReplicasPercent = 150
+	grownReplicasPercent = 80
 )
 
 // admitReplicas checks and counts more replicas, by broker.
@@ -209,10 +210,13 @@ func (b *commandBudget) admitPartitions(topic string, size metadata.Size, partit
 }
 
 // admitReassignment checks and counts the replicas that a reassignment adds to a partition.
-func (b *commandBudget) admitReassignment(p *metadata.Partition, target []int32) error {
+func (b *commandBudget) admitReassignment(p *metadata.Partition, target []int32, isGrowth bool) error {
 	replicas := map[int32]int{}
 	for _, broker := range without(target, p.Replicas) {
 		replicas[broker]++
+	}
+	if isGrowth {
+		return b.admitReplicas(replicas, grownReplicasPercent)
 	}
 	return b.admitReplicas(replicas, movedReplicasPercent)
 }

@@ -20,7 +20,7 @@ func (c *Controller) IncrementalAlterConfigs(m *metadata.Image, cmd metadata.Inc
 		func(a metadata.ConfigAlteration) ([]metadata.Record, error) {
 			return c.alterConfig(m, budget, a.Resource, a.Changes)
 		})
-	return withoutStaleEligible(m, c.withTopicKeys(m, records)), results
+	return withoutStaleEligible(m, c.withCurrentDefaults(m, c.withTopicKeys(m, records))), results
 }
 
 // alterEach executes the alterations of a request. A resource that appears twice in the request is not altered.
@@ -78,6 +78,9 @@ func (c *Controller) alterConfig(m *metadata.Image, budget *commandBudget, resou
 		// A node is storing its own state, which is not a setting. Skip the validation, because it covers the whole configuration, and an
 		// unrelated setting that has become invalid would block this write.
 		return records, nil
+	}
+	if slices.ContainsFunc(changes, func(change metadata.ConfigChange) bool { return change.Name == minISRKey }) {
+		values, records = c.applyMinISRChoice(m, budget.tenants, resource, values, records)
 	}
 	if err := c.validateConfig(m, resource, values, old); err != nil {
 		return nil, err
@@ -281,7 +284,7 @@ func (c *Controller) AlterConfigs(m *metadata.Image, cmd metadata.AlterConfigs) 
 		func(r metadata.ConfigReplacement) ([]metadata.Record, error) {
 			return c.replaceConfig(m, budget, r.Resource, r.Entries)
 		})
-	return withoutStaleEligible(m, c.withTopicKeys(m, records)), results
+	return withoutStaleEligible(m, c.withCurrentDefaults(m, c.withTopicKeys(m, records))), results
 }
 
 func (c *Controller) replaceConfig(m *metadata.Image, budget *commandBudget, resource metadata.ConfigResource,
@@ -315,6 +318,7 @@ func (c *Controller) replaceConfig(m *metadata.Image, budget *commandBudget, res
 	// Nodes keep some state in this configuration; see metadata.IsNodeState. The client that replaces the configuration may have read an
 	// older version of that state, so a replacement must neither change nor delete it.
 	records = slices.DeleteFunc(records, func(r metadata.Record) bool { return metadata.IsNodeState(r.(*metadata.ConfigRecord).Name) })
+	values, records = c.applyMinISRChoice(m, budget.tenants, resource, values, records)
 	if err := c.validateConfig(m, resource, values, old); err != nil {
 		return nil, err
 	}

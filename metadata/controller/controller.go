@@ -68,6 +68,8 @@ type Controller struct {
 	sessions map[int32]*session
 	// uncleanWaits says since when the unclean elections of partitions have waited for log ends; see unclean.go.
 	uncleanWaits map[partitionKey]time.Time
+
+	isUnderApache bool // see [Controller.UnderApache]
 }
 
 // session is what the controller remembers of a broker that sends heartbeats.

@@ -24,7 +24,7 @@ type droppedTopic struct {
 
 // dropTopic deletes a topic, and keeps its replicas and settings for the mirror topic that replaces it.
 func (d *mirrorDecision) dropTopic(t *metadata.Topic) ([]metadata.Record, error) {
-	here := d.m.Config(metadata.TopicResource, t.Name)
+	here := d.m.ChosenConfig(t.Name)
 	dropped := droppedTopic{ID: t.ID, KeepsOlder: t.Mirror.KeepsOlder, IsEncrypted: t.IsEncrypted()}
 	for _, p := range t.Partitions {
 		dropped.Replicas = append(dropped.Replicas, without(p.Replicas, p.Removing))

@@ -233,7 +233,7 @@ func (c *Controller) ReassignWithAbsent(m *metadata.Image, cmd metadata.AlterRea
 	made := map[protocol.TopicPartition]int{} // index into records
 	budget := c.newBudget(m, c.newTenantChecker(m))
 	for i, r := range cmd.Reassignments {
-		record, err := c.reassign(m, budget, &r, cmd.KeepReplicationFactor, absent)
+		record, err := c.reassign(m, budget, &r, &cmd, absent)
 		results[i] = metadata.PartitionResult{TopicPartition: r.TopicPartition, Err: err}
 		if record == nil {
 			continue
@@ -246,11 +246,39 @@ func (c *Controller) ReassignWithAbsent(m *metadata.Image, cmd metadata.AlterRea
 		made[r.TopicPartition] = len(records)
 		records = append(records, record)
 	}
+	if !cmd.IsGrowth {
+		records = append(records, endGrowth(m, results)...)
+	}
 	return records, results
 }
 
-func (c *Controller) reassign(m *metadata.Image, budget *commandBudget, r *metadata.Reassignment, keepReplicationFactor bool, absent AbsentBrokers) (
-	metadata.Record, error) {
+// endGrowth returns the records that leave topics with the replicas which an operator has given them.
+func endGrowth(m *metadata.Image, reassigned []metadata.PartitionResult) (records []metadata.Record) {
+	seen := map[string]bool{}
+	for _, r := range reassigned {
+		if r.Err != nil || seen[r.Topic] {
+			continue
+		}
+		seen[r.Topic] = true
+		id := m.Topic(r.Topic).ID
+		if marks := m.Marks(id); marks.Replicas > 0 {
+			marks.Replicas = 0
+			records = append(records, marks.Record(id))
+		}
+	}
+	return records
+}
+
+// checkGrowth rejects a step of a topic's growth that was planned before an operator's reassignment, and would undo it.
+func checkGrowth(m *metadata.Image, t *metadata.Topic, p *metadata.Partition, target []int32) error {
+	if p.IsReassigning() || len(target) > m.Marks(t.ID).Replicas || !containsAll(target, p.Replicas) {
+		return protocol.Errorf(protocol.ErrReassignmentInProgress, "The topic %s has been reassigned.", t.Name)
+	}
+	return nil
+}
+
+func (c *Controller) reassign(m *metadata.Image, budget *commandBudget, r *metadata.Reassignment, cmd *metadata.AlterReassignments,
+	absent AbsentBrokers) (metadata.Record, error) {
 	t := m.Topic(r.Topic)
 	if t == nil {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find a topic named %s.", r.Topic)
@@ -259,17 +287,22 @@ func (c *Controller) reassign(m *metadata.Image, budget *commandBudget, r *metad
 	if p == nil {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find partition %s:%d.", r.Topic, r.Partition)
 	}
+	if cmd.IsGrowth {
+		if err := checkGrowth(m, t, p, r.Replicas); err != nil {
+			return nil, err
+		}
+	}
 	b := c.newPartitionChange(m, t, r.Partition)
 	var err error
 	if r.Replicas == nil {
 		err = c.cancelReassignment(m, t.Name, b)
-	} else if err = startReassignment(m, b, r.Replicas, keepReplicationFactor, absent); err == nil {
+	} else if err = startReassignment(m, b, r.Replicas, cmd.KeepReplicationFactor, absent); err == nil {
 		err = budget.tenants.CheckReassignment(t.Name, p, len(r.Replicas))
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := budget.admitReassignment(p, r.Replicas); err != nil {
+	if err := budget.admitReassignment(p, r.Replicas, cmd.IsGrowth); err != nil {
 		return nil, err
 	}
 	if record := b.build(); record != nil {

@@ -67,8 +67,6 @@ type topicMaker struct {
 	tenants *tenant.Checker
 	budget  *commandBudget
 
-	defaults *metadata.ReplicaDefaults // see brokerDefaults; nil until it is needed
-
 	isOnDemand bool // see metadata.CreateTopics
 }
 
@@ -124,7 +122,7 @@ func (k *topicMaker) create(t *metadata.NewTopic, result *metadata.CreateTopicRe
 	}
 	result.Partitions = int32(len(partitions))
 	result.ReplicationFactor = int16(len(partitions[0].Replicas))
-	result.Configs = configs
+	result.Configs, result.HasDefaultMinISR = configs, plan.marks.MinISR > 0
 	records := make([]metadata.Record, 0, 2+len(configs))
 	records = append(records, &metadata.TopicRecord{Name: t.Name, ID: result.ID})
 	if isEncrypted {
@@ -133,6 +131,9 @@ func (k *topicMaker) create(t *metadata.NewTopic, result *metadata.CreateTopicRe
 	// Configurations come before partitions, so that code that acts on a new partition finds its settings.
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		records = append(records, &metadata.ConfigRecord{Resource: topicResource(t.Name), Name: key, Value: new(configs[key])})
+	}
+	if plan.marks != (metadata.TopicMarks{}) {
+		records = append(records, plan.marks.Record(result.ID))
 	}
 	return append(records, &metadata.PartitionsRecord{TopicID: result.ID, Partitions: partitions}), nil
 }

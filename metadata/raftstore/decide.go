@@ -466,8 +466,8 @@ func (s *Store) renewSessionsAfterPause(pause time.Duration) {
 	}
 }
 
-// tick does the controller's periodic work: it fences brokers whose sessions have expired and, if balance is true, elects
-// leaders. It returns true if there are further leaders to elect.
+// tick does the controller's periodic work: it fences brokers whose sessions have expired, keeps the defaults of topics current and,
+// if balance is true, elects leaders. It returns true if there are further leaders to elect.
 func (s *Store) tick(balance bool) (more bool) {
 	if !s.leading || s.machine.err() != nil {
 		return false
@@ -477,6 +477,11 @@ func (s *Store) tick(balance bool) (more bool) {
 	}
 	if !s.isOutOfReach() { // no report can arrive, so the election would choose blindly
 		s.proposeWithoutCommand(s.controller.ElectAfterWait(s.Image()))
+	}
+	if image := s.Image(); image.Version() != s.defaultsKeptAt {
+		if records := s.controller.KeepDefaults(image); len(records) == 0 || s.proposeWithoutCommand(records) {
+			s.defaultsKeptAt = image.Version()
+		}
 	}
 	if !balance {
 		return false

@@ -98,9 +98,11 @@ type Store struct {
 	request    requestID // id of this node's last proposal
 	// Invariant: leading is true only after this node has committed its own controller epoch. It may stay true for a moment
 	// after Raft has elected another leader; Raft or the state machine then rejects what this node proposes.
-	leading    bool
-	scratch    []byte
-	responders sync.WaitGroup // goroutines that delay responses until all live brokers have the change, see decideBatch
+	leading bool
+	// defaultsKeptAt is the version of the last image that has passed [controller.Controller.KeepDefaults].
+	defaultsKeptAt int64
+	scratch        []byte
+	responders     sync.WaitGroup // goroutines that delay responses until all live brokers have the change, see decideBatch
 }
 
 var _ metadata.Store = (*Store)(nil)

@@ -152,6 +152,23 @@ func (c *Checker) AcceptConfig(r metadata.ConfigResource, values map[string]stri
 	return nil
 }
 
+// AllowsDefault reports whether the controller may change the min.insync.replicas that no one has chosen for a topic. A lock keeps a
+// topic at the value of the brokers, so it does not prevent the removal of the topic's own.
+func (c *Checker) AllowsDefault(topic string, old, values map[string]string) bool {
+	tenants, err := c.tenantsOf(topic)
+	if err != nil || len(tenants) == 0 {
+		return err == nil
+	}
+	if _, isStored := values[minInSyncKey]; !isStored {
+		tenants = slices.Clone(tenants)
+		for i, t := range tenants {
+			tenants[i] = new(*t)
+			tenants[i].Locked = nil
+		}
+	}
+	return c.checkSettings(tenants, topic, old, values, false) == nil
+}
+
 func (c *Checker) config(r metadata.ConfigResource) map[string]string {
 	if values, changed := c.configs[r]; changed {
 		return values

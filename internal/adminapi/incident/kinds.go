@@ -264,7 +264,7 @@ var table = []Row{
 	{Kind: KindPlacement, Severity: Notice, LogAfter: restartTime,
 		Meaning: "The loss of one rack or machine would stop writes."},
 	{Kind: KindFewReplicas, Severity: Notice, NeedsAllBrokers: true, LogAfter: restartTime,
-		Meaning: "Topics have one replica in a cluster of several brokers, or need each of their two replicas for writes.",
+		Meaning: "Topics lack replicas, need each of their two for writes, or have a minimum of 1 in sync that no one has chosen.",
 		Guide:   "guides/cluster.md#replicas-of-new-topics"},
 	{Kind: KindClientRacks, Severity: Notice, LogAfter: restartTime,
 		Meaning: "`barnabas.client.racks` names a rack that no broker has, or another setting keeps its consumers at the leaders.",

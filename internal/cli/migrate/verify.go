@@ -100,7 +100,7 @@ func metadataLines(m *metadata.Image) (lines []string) {
 		for i, p := range t.Partitions {
 			add(topicLine, m.ClusterID(), t.Name, t.ID, i, p.Replicas)
 		}
-		for key, value := range m.Config(metadata.TopicResource, t.Name) {
+		for key, value := range m.ChosenConfig(t.Name) {
 			add(topicKeyLine, t.Name, key, value)
 		}
 	}
@@ -194,6 +194,8 @@ func describeRunningBrokers(ctx context.Context, a *ops.Admin, m *metadata.Image
 			switch {
 			case (isOfAllBrokers || isOfBroker) && !metadata.IsNodeState(c.Name): // the first Barnabas broker adds those keys
 				add(brokerKeyLine, r.ResourceName, c.Name, displayValue(c.Name, c.Value))
+			case c.Name == metadata.MinISRKey && r.ResourceType == kmsg.ConfigResourceTypeTopic && m.HasDefaultMinISR(m.Topic(r.ResourceName)):
+				// Only a broker that knows marks describes this as a default.
 			case c.Source == kmsg.ConfigSourceDynamicTopicConfig:
 				add(topicKeyLine, r.ResourceName, c.Name, value)
 			case (c.Source == kmsg.ConfigSourceGroupConfig || c.Source == kmsg.ConfigSourceClientMetricsConfig) && c.Value != nil:

@@ -172,6 +172,7 @@ var testsOfAdvice = map[string]string{
 	"checkDeadLetters: config delete group":                  "TestAdviceForWaitingDeadLetters",
 	"findFewReplicas: cluster reassign":                      "TestClusterKeepsSeveralCopiesByDefault",
 	"findFewReplicas: config set topic":                      "TestClusterKeepsSeveralCopiesByDefault",
+	"findUnderMinISR: config set cluster":                    "TestClusterKeepsSeveralCopiesByDefault",
 	"checkHeldSettings: config set cluster":                  "TestMissingRetentionIsHeld",
 	"checkHeldTopics: config set topic":                      "TestRetentionThatARecoveryLosesIsHeld",
 	"checkHeldTopics: config set cluster":                    "TestHoldOutlastsAMissingLineAndReachesOtherBrokers",

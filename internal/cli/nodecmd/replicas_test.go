@@ -1,9 +1,10 @@
 package nodecmd
 
 import (
-	"slices"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -15,11 +16,7 @@ import (
 func TestClusterKeepsSeveralCopiesByDefault(t *testing.T) {
 	t.Parallel()
 	voters := []string{peers.HoldAddress(t)}
-	newNode := func(id int, roles string) *watched {
-		settings := testkit.QuorumNode(id, roles, voters, "barnabas.cluster.secret=the secret of the cluster of a test")
-		return newWatched(t, slices.DeleteFunc(settings, func(s string) bool { return strings.Contains(s, "replica") })...)
-	}
-	n, third := newNode(1, "broker,controller"), newNode(3, "broker")
+	n, second, third := newUnchosenNode(t, 1, "broker,controller", voters), newUnchosenNode(t, 2, "broker", voters), newUnchosenNode(t, 3, "broker", voters)
 	expect := func(topic string, replicas int, minISR string) {
 		t.Helper()
 		image := n.server.Broker().Image()
@@ -29,17 +26,26 @@ func TestClusterKeepsSeveralCopiesByDefault(t *testing.T) {
 		}
 	}
 	startWatched(t, n)
-	n.command(0, "topic create old")
-	startWatched(t, newNode(2, "broker"), third)
+	n.command(0, "topic create old --replicas 1")
+	n.command(0, "topic create early")
+	startWatched(t, second)
+	growing := n.advice(incident.KindFewReplicas + " growing")
+	startWatched(t, third)
+	growing.awaitEnd()
 	n.command(0, "cluster status --brokers 3 --wait 2m")
 	n.command(0, "topic create orders")
 	expect("old", 1, "")
 	expect("orders", 3, "2")
+	described := n.command(0, "config describe broker 1 default.replication.factor min.insync.replicas")
+	if !regexp.MustCompile(`factor +3 +default.*\n.*replicas +2 +default`).MatchString(described) {
+		t.Errorf("the broker describes\n%s", described)
+	}
 
 	single := n.advice(incident.KindFewReplicas + " one")
 	single.run("cluster reassign", 0)
 	single.awaitEnd()
 
+	n.command(0, "config set topic orders min.insync.replicas=2")
 	n.command(0, "cluster reassign orders --replicas 2 --execute --wait 2m", "will reject writes")
 	tight := n.advice(incident.KindFewReplicas + " two")
 	tight.run("config set topic", 0)
@@ -56,4 +62,44 @@ func TestClusterKeepsSeveralCopiesByDefault(t *testing.T) {
 	}
 	testkit.Eventually(t, "the move", func() bool { return len(n.server.Broker().Replicas.Get("single", 0).Role().Adding) == 1 })
 	n.command(0, "produce single one")
+
+	// In an outage, the value of the cluster reaches the topics that have none of their own, and the command names the others.
+	testkit.Eventually(t, "the minimum", func() bool {
+		return n.server.Broker().Image().Config(metadata.TopicResource, "early")[metadata.MinISRKey] == "2"
+	}, testkit.Within(2*time.Minute))
+	second.stop()
+	outage := n.advice(incident.KindUnderMinISR)
+	outage.run("config set cluster", 0, "delete that setting: single (2)\n")
+	n.command(0, "produce early one")
+}
+
+func TestDefaultsKeepTheRulesOfTenants(t *testing.T) {
+	t.Parallel()
+	voters := []string{peers.HoldAddress(t)}
+	n := newUnchosenNode(t, 1, "broker,controller", voters)
+	startWatched(t, n)
+	n.command(0, "topic create full.t other")
+	n.command(0, "produce full.t "+strings.Repeat("x", 30_000)+" --compression none")
+	n.command(0, "tenant add full. max.stored.bytes=60KB")
+	startWatched(t, newUnchosenNode(t, 2, "broker", voters), newUnchosenNode(t, 3, "broker", voters))
+	image := n.server.Store().Image
+	awaitGrowth := func(topic string) {
+		t.Helper()
+		testkit.Eventually(t, "the growth of "+topic, func() bool { return image().Marks(image().Topic(topic).ID).Replicas == 0 }, testkit.Within(3*time.Minute))
+	}
+	awaitGrowth("other")
+	if p := image().Topic("full.t").Partitions[0]; len(p.Replicas) != 1 {
+		t.Errorf("a tenant without room gets the replicas %v", p.Replicas)
+	}
+	n.command(0, "config delete cluster barnabas.tenant.rules --execute")
+	awaitGrowth("full.t")
+
+	n.command(0, "tenant add strict. min.insync.replicas=2")
+	n.command(0, "topic create strict.t")
+	n.command(0, "config set cluster min.insync.replicas=1")
+	for topic, want := range map[string]string{"strict.t": "2", "other": ""} {
+		if got := image().Config(metadata.TopicResource, topic)[metadata.MinISRKey]; got != want {
+			t.Errorf("%s stores the minimum %q, want %q", topic, got, want)
+		}
+	}
 }

@@ -81,11 +81,6 @@ func (p *planner) planTopicSettings(t *Topic, present *TopicState) {
 		if _, isDeclared := t.Config[key]; isDeclared || !p.options.Prune.has(t.Name) || isEncryption(key, present.Config[key]) {
 			continue
 		}
-		// The controller gives this value to a new topic, so the file need not declare it. If we deleted it, the second run of an
-		// unchanged file would let the topic acknowledge records that only one broker has.
-		if key == "min.insync.replicas" && present.Config[key] == "2" {
-			continue
-		}
 		if ops.IsRetentionKey(key) { // each broker may have another default
 			c.requireConfirmation(t.Name, "", "the default of "+key+" can delete records")
 		}

@@ -33,6 +33,7 @@ func (c *Cluster) Review(ctx context.Context, p *Plan) error {
 	for _, w := range warnings {
 		p.warn(w, func(c *Change) bool { return c.step == addPartitions && c.Name == w.Subject })
 	}
+	p.Warnings = append(p.Warnings, ops.ReviewMinISR(ctx, client, each(p.changesOf(alterCluster), (*Change).edit))...)
 	p.reviewAccess(ctx, client, &problems)
 	if err := problems.Err(); err != nil {
 		return err

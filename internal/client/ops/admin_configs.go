@@ -185,6 +185,7 @@ func PlanSettings(ctx context.Context, client Client, edits []ConfigEdit, valida
 	}
 	p.Loss, p.Warnings = ReviewRetention(ctx, client, edits)
 	p.dependOn(p.Loss.topicIDs)
+	p.Warnings = append(p.Warnings, ReviewMinISR(ctx, client, edits)...)
 	if p.NeedsConfirmation() && !validateOnly {
 		// A confirmation would not help with a change that the cluster rejects. Any other failure does not count: a broker that
 		// hangs may have used up the time for the plan, and the change could then never be confirmed.

@@ -17,6 +17,7 @@ const (
 	WarnLastAdministrator  WarningKind = "last-administrator"
 	WarnTokenStays         WarningKind = "token-stays"
 	WarnLiteralStar        WarningKind = "literal-star"
+	WarnMissesTopics       WarningKind = "misses-topics"
 	WarnUnchecked          WarningKind = "unchecked" // a check could not be made
 )
 

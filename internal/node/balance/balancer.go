@@ -42,7 +42,9 @@ type Balancer struct {
 	// InCharge reports whether this broker is the one that balances. It is harmless if it returns true on two brokers at
 	// once.
 	InCharge func() bool
-	Logger   *slog.Logger
+	// IsGrowing reports whether a topic is still to get replicas. A move would end that, so the topic is not balanced. It may be nil.
+	IsGrowing func(topic string) bool
+	Logger    *slog.Logger
 
 	plan      autoPlanner
 	lastError string // the last error that was logged
@@ -91,22 +93,33 @@ func (b *Balancer) Step(ctx context.Context, now time.Time) (busy bool) {
 	return busy && err == nil
 }
 
-// connectAndStep runs one step on connections of its own, so that it uses the credentials that the broker has now.
-func (b *Balancer) connectAndStep(ctx context.Context, c *config.Config, now time.Time) (busy bool, err error) {
-	conf, err := clientconf.AsNode(b.Network, c)
+// Connect returns new connections to the cluster of a broker, with the credentials that the broker has now.
+func Connect(network env.Network, c *config.Config, address string) (cluster *ops.Cluster, closeAll func(), err error) {
+	conf, err := clientconf.AsNode(network, c)
 	if err != nil {
-		return false, err
+		return nil, nil, err
 	}
 	connect := func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(slices.Concat(ops.ClientOptions(stepTimeout), []kgo.Opt{kgo.SeedBrokers(b.Address)}, conf.Kgo(), more)...)
+		return kgo.NewClient(slices.Concat(ops.ClientOptions(stepTimeout), []kgo.Opt{kgo.SeedBrokers(address)}, conf.Kgo(), more)...)
 	}
 	client, err := connect()
 	if err != nil {
+		return nil, nil, err
+	}
+	cluster = ops.NewCluster(ops.NewClient(client), stepTimeout, connect)
+	return cluster, func() {
+		cluster.Close()
+		client.Close()
+	}, nil
+}
+
+// connectAndStep runs one step on connections of its own.
+func (b *Balancer) connectAndStep(ctx context.Context, c *config.Config, now time.Time) (busy bool, err error) {
+	cluster, closeAll, err := Connect(b.Network, c, b.Address)
+	if err != nil {
 		return false, err
 	}
-	defer client.Close()
-	cluster := ops.NewCluster(ops.NewClient(client), stepTimeout, connect)
-	defer cluster.Close()
+	defer closeAll()
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	return b.step(ctx, cluster, now, c.Broker().Replication.ReplaceAfter)
@@ -142,6 +155,9 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 			}
 		}
 		moves, why = b.plan.pendingBalanceMoves(s, now), "moving replicas to balance the brokers"
+		if b.IsGrowing != nil {
+			moves = slices.DeleteFunc(slices.Clone(moves), func(m ops.Move) bool { return b.IsGrowing(m.Topic) })
+		}
 	}
 	next := nextMoves(s, moves, room)
 	if len(next) == 0 && copying >= 0 {

@@ -190,7 +190,8 @@ func (w *Watch) findUnderMinISR(image *metadata.Image) []incident.Incident {
 	return []incident.Incident{{Kind: incident.KindUnderMinISR, Names: []acl.Resource{acl.Topic(first.Topic)},
 		Headline: incident.Count(count, "partition has", "partitions have") + " fewer replicas in sync than min.insync.replicas",
 		Detail:   fmt.Sprintf("the first is %s-%d", first.Topic, first.Partition),
-		Advice:   behindAdvice}}
+		Advice: behindAdvice + "; to accept writes to one copy meanwhile, run `barnabas config set cluster min.insync.replicas=1`, " +
+			"and delete that setting afterwards"}}
 }
 
 // checkInternalTopics finds the internal topics that were created before enough brokers had joined.
