@@ -138,7 +138,12 @@ func (s *Store) probe(ctx context.Context, suspect raft.ServerID) probeResult {
 	}
 	id, _ := parseServerID(suspect)
 	if broker := s.Image().Broker(id); broker != nil {
-		if e, ok := broker.Endpoint(s.opts.BrokerListener); ok {
+		e, ok := broker.Endpoint(s.opts.BrokerListener)
+		// A dedicated controller does not know that name. If the broker has only one listener, other nodes must use that one.
+		if s.opts.BrokerListener == "" && len(broker.Endpoints) == 1 {
+			e, ok = broker.Endpoints[0], true
+		}
+		if ok {
 			addresses = append(addresses, net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
 		}
 	}
