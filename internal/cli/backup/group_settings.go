@@ -33,7 +33,8 @@ func (c *Cluster) allGroupSettings(ctx context.Context) (map[string]map[string]s
 	var lacks []Lack
 	if !isKnown {
 		listed, err := c.listGroups(ctx)
-		if groups = listed.Groups(); err != nil {
+		groups = listed.Groups()
+		if err != nil {
 			lacks = append(lacks, newLack("", "the settings of groups that could not be listed", err))
 		}
 	}
