@@ -16,8 +16,8 @@ import (
 const maxEncodeSteps = 10 * document.MaxDataValues
 
 // Encode appends the binary encoding of v, which is in Avro's JSON encoding; see Decode. It is lenient in two ways: a union
-// value may omit the name of its type, in which case the first branch that fits is used, and a record may omit fields that
-// have defaults. It rejects fields that the schema does not have.
+// value may omit the name of its type, in which case the first branch that loses least of it is used, and a record may omit fields
+// that have defaults. It rejects fields that the schema does not have.
 func (s *Schema) Encode(dst []byte, v *document.Value) ([]byte, error) {
 	return s.EncodeAs(Standard, dst, v)
 }
@@ -37,6 +37,9 @@ type encoder struct {
 	out       []byte
 	steps     int
 	inDefault bool // encoding a default, in which union values never name their branch
+
+	isChoosing bool // a union around the value has several branches to choose from
+	loss       loss // the highest in the branch that is being tried
 }
 
 func (e *encoder) appendLong(n int64) { e.out = binary.AppendVarint(e.out, n) }
@@ -84,10 +87,12 @@ func (e *encoder) encodeSimple(n *node, v *document.Value) bool {
 	case k == kindFloat && isFloat(v):
 		f, err := strconv.ParseFloat(v.Text, 32)
 		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(f)))
+		e.noteRounding(v, f, 32, roundedToFloat)
 		return err == nil
 	case k == kindDouble && isFloat(v):
 		f, err := strconv.ParseFloat(v.Text, 64)
 		e.out = binary.LittleEndian.AppendUint64(e.out, math.Float64bits(f))
+		e.noteRounding(v, f, 64, roundedToDouble)
 		return err == nil
 	case v.Kind != document.Text:
 		return false
@@ -129,10 +134,19 @@ func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
 			return e.value(n.branches[i], &v.Items[0], depth+1)
 		}
 	}
-	// 1.0 fits an integer too. But if the union also has a float, the point says which of them is meant.
-	prefersFloat := v.Kind == document.Number && strings.ContainsAny(v.Text, ".eE") &&
-		slices.ContainsFunc(n.branches, func(b *node) bool { return b.kind == kindFloat || b.kind == kindDouble })
-	start, err := len(e.out), error(nil)
+	return e.chooseBranch(n, v, depth)
+}
+
+// chooseBranch encodes a value that does not name its branch. A float takes any number, so the first branch that fits could round a
+// number that a later one holds exactly. The best encoding so far stays in e.out, and each further one is tried behind it: to encode
+// the best one again would double the work at each level of a recursive type.
+func (e *encoder) chooseBranch(n *node, v *document.Value, depth int) (err error) {
+	isOptional := len(n.branches) == 2 && (n.branches[0].kind == kindNull || n.branches[1].kind == kindNull)
+	outerLoss, wasChoosing := e.loss, e.isChoosing
+	e.isChoosing = wasChoosing || !isOptional
+	defer func() { e.isChoosing = wasChoosing }()
+	hasPoint := v.Kind == document.Number && strings.ContainsAny(v.Text, ".eE")
+	start, end, least, isFound := len(e.out), len(e.out), noLoss, false
 	for i, b := range n.branches {
 		if b.kind == kindNull && v.Kind != document.Null {
 			continue
@@ -140,17 +154,32 @@ func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
 		if v.Kind == document.Text && (b.kind == kindFloat || b.kind == kindDouble) {
 			continue // without a type name, "NaN" is taken as a string, not as a float
 		}
-		if (b.kind == kindInt || b.kind == kindLong) && prefersFloat {
+		e.out, e.loss = e.out[:end], noLoss
+		e.appendLong(int64(i))
+		if err = e.value(b, v, depth+1); errors.Is(err, document.ErrDataTooLarge) {
+			return err
+		} else if err != nil {
+			e.steps += 10 // building the error is work too
 			continue
 		}
-		e.out = e.out[:start]
-		e.appendLong(int64(i))
-		if err = e.value(b, v, depth+1); err == nil || errors.Is(err, document.ErrDataTooLarge) {
-			return err
+		if hasPoint && (b.kind == kindInt || b.kind == kindLong) {
+			e.loss = lostForm // 1.0 fits an integer too. But if the union also has a float, the point says which of them is meant.
 		}
-		e.steps += 10 // building the error is work too
+		if isFound && e.loss >= least {
+			continue
+		}
+		e.out = slices.Delete(e.out, start, end)
+		end, least, isFound = len(e.out), e.loss, true
+		if least == noLoss {
+			break
+		}
 	}
-	if len(n.branches) == 2 && err != nil && (n.branches[0].kind == kindNull || n.branches[1].kind == kindNull) {
+	e.out, e.loss = e.out[:end], outerLoss
+	switch {
+	case isFound:
+		e.noteLoss(least)
+		return nil
+	case isOptional && err != nil:
 		return err
 	}
 	return document.Mismatchf("the value fits no branch of the union")

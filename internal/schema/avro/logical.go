@@ -80,6 +80,7 @@ func (t decimalType) encode(e *encoder, v *document.Value) error {
 	if err != nil {
 		return err
 	}
+	e.noteDecimalForm(v)
 	shift := max(t.scale-scale, scale-t.scale)
 	e.steps += shift / 8
 	factor, remainder := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(shift)), nil), new(big.Int)
@@ -118,6 +119,7 @@ func (bigDecimalType) encode(e *encoder, v *document.Value) error {
 	if err != nil {
 		return err
 	}
+	e.noteDecimalForm(v)
 	var inner encoder
 	inner.text(string(twosComplement(unscaled, 0)))
 	inner.appendLong(int64(scale))
