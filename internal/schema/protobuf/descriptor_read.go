@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -20,7 +21,8 @@ const (
 
 	tagFilePackage, tagFileDependency, tagFileMessage, tagFileEnum, tagFileService  = 2, 3, 4, 5, 6
 	tagFileExtension, tagFileOptions, tagFilePublic, tagFileWeak                    = 7, 8, 10, 11
-	tagFileSyntax, tagFileEdition                                                   = 12, 14
+	tagFileSyntax, tagFileEdition, tagFileOptionDependency                          = 12, 14, 15
+	tagMessageVisibility, tagEnumVisibility                                         = 11, 6
 	tagMessageField, tagMessageNested, tagMessageEnum, tagMessageExtensionRange     = 2, 3, 4, 5
 	tagMessageExtension, tagMessageOptions, tagMessageOneof                         = 6, 7, 8
 	tagMessageReserved, tagMessageReservedName                                      = 9, 10
@@ -94,13 +96,12 @@ func readDescriptor(name string, data []byte, budget *document.Budget) (*file, e
 	f.isDescriptor = true
 	r := descriptorReader{file: f, budget: budget}
 	// The syntax is read first: it comes after the fields, whose labels depend on it.
-	edition := uint64(0)
 	for number, v := range wireFields(data, r.malformed) {
 		switch {
 		case number == tagFileSyntax:
 			f.syntax = string(v.bytes)
 		case number == tagFileEdition:
-			edition = v.number
+			f.edition = descriptorpb.Edition(v.number)
 		case number == tagFilePackage && len(v.bytes) > 0:
 			f.pkg = r.word(v)
 		case number == tagFileDependency && r.spend(rangeBytes):
@@ -108,7 +109,8 @@ func readDescriptor(name string, data []byte, budget *document.Budget) (*file, e
 		}
 	}
 	f.hasNoText = f.syntax == editions // Confluent's clients for Java read an edition only as a descriptor
-	isKnown := f.syntax == "" || f.syntax == proto2 || f.syntax == proto3 || (f.syntax == editions && edition == uint64(descriptorpb.Edition_EDITION_2023))
+	isKnownEdition := slices.Contains(slices.Collect(maps.Values(knownEditions)), f.edition)
+	isKnown := f.syntax == "" || f.syntax == proto2 || f.syntax == proto3 || (f.syntax == editions && isKnownEdition)
 	if r.err == nil && !isKnown {
 		return nil, fmt.Errorf("%.200s: the syntax or edition of the descriptor is not supported", name)
 	}
@@ -122,6 +124,10 @@ func readDescriptor(name string, data []byte, budget *document.Budget) (*file, e
 			r.readService(v.bytes)
 		case tagFileExtension:
 			r.readExtension(f.body, v.bytes)
+		case tagFileOptionDependency:
+			if f.edition >= descriptorpb.Edition_EDITION_2024 && r.spend(rangeBytes) {
+				f.imports = append(f.imports, fileImport{modifier: "option", path: string(v.bytes)})
+			}
 		case tagFileOptions:
 			r.keepOptions(&f.body.options, "FileOptions", v)
 		case tagFilePublic, tagFileWeak:

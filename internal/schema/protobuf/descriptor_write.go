@@ -136,7 +136,7 @@ func (w *descriptorWriter) writeFile() {
 		w.writeString(tagFileSyntax, f.syntax)
 	}
 	if f.syntax == editions {
-		w.writeNumber(tagFileEdition, int32(descriptorpb.Edition_EDITION_2023))
+		w.writeNumber(tagFileEdition, int32(f.edition))
 	}
 }
 
@@ -146,6 +146,10 @@ func (w *descriptorWriter) writeImports() {
 	written, visible := map[string]bool{}, map[*file]bool{}
 	for _, i := range w.file.imports {
 		if w.symbols.files[i.path] == nil || written[i.path] {
+			continue
+		}
+		if i.modifier == "option" {
+			w.writeString(tagFileOptionDependency, i.path)
 			continue
 		}
 		w.writeString(tagFileDependency, i.path)
@@ -224,6 +228,7 @@ func (w *descriptorWriter) writeEntry(f *field, in *definition) {
 func (w *descriptorWriter) writeMessage(number protowire.Number, m *definition) {
 	defer w.end(w.begin(number))
 	w.writeString(tagName, m.name)
+	w.writeVisibility(tagMessageVisibility, m)
 	w.writeFields(m)
 	w.writeMembers(m, tagMessageNested, tagMessageEnum, tagMessageExtension)
 	w.writeOptions(tagMessageOptions, "MessageOptions", m.options, m)
@@ -234,6 +239,12 @@ func (w *descriptorWriter) writeMessage(number protowire.Number, m *definition) 
 		w.writeRange(tagMessageExtensionRange, r, 1, m)
 	}
 	w.writeReserved(m, tagMessageReserved, tagMessageReservedName, 1)
+}
+
+func (w *descriptorWriter) writeVisibility(number protowire.Number, d *definition) {
+	if d.visibility != 0 && !w.forData {
+		w.writeNumber(number, int32(d.visibility))
+	}
 }
 
 // writeFields writes the fields and oneofs of a message. Like protoc, it puts each optional field of proto3 into a oneof of
@@ -373,6 +384,7 @@ func (w *descriptorWriter) enumValues(e *definition) []*field {
 func (w *descriptorWriter) writeEnum(number protowire.Number, e *definition, name string) {
 	defer w.end(w.begin(number))
 	w.writeString(tagName, name)
+	w.writeVisibility(tagEnumVisibility, e)
 	for _, v := range w.enumValues(e) {
 		start := w.begin(tagEnumValue)
 		w.writeString(tagName, v.name)

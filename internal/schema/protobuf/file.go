@@ -13,8 +13,12 @@ import (
 const (
 	proto2   = "proto2"
 	proto3   = "proto3"
-	editions = "editions" // edition 2023
+	editions = "editions" // see file.edition
 )
+
+// knownEditions has the editions by the names that a file gives them. 2024 encodes data as 2023 does. It adds imports that serve only
+// options, and the visibility of types, which is kept for code generators and not checked.
+var knownEditions = map[string]descriptorpb.Edition{"2023": descriptorpb.Edition_EDITION_2023, "2024": descriptorpb.Edition_EDITION_2024}
 
 // maxNesting limits the nesting of messages and of option values, and the parts of a package name. protoc has the same
 // limit for messages.
@@ -34,7 +38,8 @@ const (
 // file is a .proto file as it was written. Most of its strings are parts of the text.
 type file struct {
 	name     string
-	syntax   string // "" if the file does not say; that means proto2
+	syntax   string               // "" if the file does not say; that means proto2
+	edition  descriptorpb.Edition // if syntax is editions
 	pkg      string
 	imports  []fileImport
 	body     *definition // the top-level types, extensions and options
@@ -54,7 +59,7 @@ func newFile(name string) *file {
 }
 
 type fileImport struct {
-	modifier string // "", "public" or "weak"
+	modifier string // "", "public", "weak" or "option"
 	path     string
 }
 
@@ -72,6 +77,7 @@ type definition struct {
 	kind       definitionKind
 	isMapEntry bool // the message has the option map_entry
 	isGroup    bool
+	visibility visibility
 	name       string
 	parent     *definition
 	file       *file
@@ -86,6 +92,19 @@ type definition struct {
 	reserved        []numberRange
 	reservedNames   []string
 	extensionRanges []numberRange
+}
+
+// visibility has the numbers of the enum SymbolVisibility. It is 0 if a type does not say.
+type visibility uint8
+
+var visibilityNames = [...]string{1: "local", 2: "export"}
+
+// prefix returns what stands before the keyword of a type.
+func (v visibility) prefix() string {
+	if v == 0 {
+		return ""
+	}
+	return visibilityNames[v] + " "
 }
 
 type label uint8

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/types/descriptorpb"
+
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
@@ -62,7 +64,7 @@ func (p *parser) parseTopLevel() {
 	case p.accept("import"):
 		p.spend(rangeBytes)
 		var i fileImport
-		if p.token == "public" || p.token == "weak" {
+		if p.token == "public" || p.token == "weak" || (p.token == "option" && p.isEdition2024()) {
 			i.modifier = p.next()
 		}
 		i.path = p.stringValue()
@@ -84,16 +86,29 @@ func (p *parser) parseSyntax() {
 	switch value := p.stringValue(); {
 	case keyword == "syntax" && (value == proto2 || value == proto3):
 		p.file.syntax = value
-	case keyword == "edition" && value == "2023":
-		p.file.syntax = editions
+	case keyword == "edition" && knownEditions[value] != 0:
+		p.file.syntax, p.file.edition = editions, knownEditions[value]
 	default:
 		p.fail("the %s %.100q is not supported", keyword, value)
 	}
 	p.expect(";")
 }
 
+func (p *parser) isEdition2024() bool { return p.file.edition >= descriptorpb.Edition_EDITION_2024 }
+
 // parseDeclaration reads a declaration that both files and messages can have. It reports false if none begins here.
 func (p *parser) parseDeclaration(in *definition) bool {
+	if i := slices.Index(visibilityNames[:], p.token); i > 0 && p.isEdition2024() { // before that edition, the words can name types
+		p.next()
+		if p.token != "message" && p.token != "enum" {
+			p.failExpected("message or enum")
+			return true
+		}
+		index := len(in.types)
+		p.parseDeclaration(in)
+		in.types[index].visibility = visibility(i)
+		return true
+	}
 	switch {
 	case p.accept("option"):
 		p.parseOptionStatement(&in.options)

@@ -93,7 +93,7 @@ func ordered[T any](p *printer, list []T, compare func(a, b T) int) []T {
 func (p *printer) printFile(f *file) {
 	p.file = f
 	if f.syntax == editions {
-		p.endLine(`edition = "2023";`)
+		p.endLine(`edition = "`, strings.TrimPrefix(f.edition.String(), "EDITION_"), `";`)
 	} else {
 		p.endLine(`syntax = "`, cmp.Or(f.syntax, proto2), `";`)
 	}
@@ -101,6 +101,12 @@ func (p *printer) printFile(f *file) {
 		p.endLine("package ", f.pkg, ";")
 	}
 	imports := sorted(f.imports, func(a, b fileImport) int {
+		if isOption := a.modifier == "option"; isOption != (b.modifier == "option") { // protoc wants these last
+			if isOption {
+				return 1
+			}
+			return -1
+		}
 		if a.modifier != b.modifier || !p.normalize {
 			return strings.Compare(a.modifier, b.modifier)
 		}
@@ -152,7 +158,7 @@ func (p *printer) printTypes(in *definition, explicit map[*field]*definition) {
 	}
 	for _, d := range in.types {
 		if d.kind == kindMessage && isPrinted(d) {
-			p.openBlock("message ", d.name)
+			p.openBlock(d.visibility.prefix(), "message ", d.name)
 			p.printMessageBody(d)
 		}
 	}
@@ -312,7 +318,7 @@ func (p *printer) printExtends(in *definition) {
 }
 
 func (p *printer) printEnum(e *definition) {
-	p.openBlock("enum ", e.name)
+	p.openBlock(e.visibility.prefix(), "enum ", e.name)
 	if len(e.reserved)+len(e.reservedNames) == 0 {
 		p.endLine()
 	}
