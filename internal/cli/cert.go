@@ -301,7 +301,7 @@ func certShowCommand() *command {
 			password := ""
 			if file != "" || variable != "" {
 				var err error
-				if password, _, err = (&passwordSource{file: file, variable: variable}).read(e, "the store"); err != nil {
+				if password, _, err = (&passwordSource{file: file, variable: variable, isExisting: true}).read(e, "the store"); err != nil {
 					return err
 				}
 			}

@@ -19,6 +19,7 @@ import (
 type passwordSource struct {
 	file, variable  string
 	stdin, generate bool
+	isExisting      bool // it opens something, and is not set
 }
 
 func (p *passwordSource) addFlags(f *cmdline.FlagSet) {
@@ -47,6 +48,9 @@ func (p *passwordSource) read(e *env, user string) (password string, made bool, 
 			return "", false, &session.Failure{What: "cannot read the password", Cause: err}
 		}
 		password = string(data)
+		if err := ops.CheckPasswordOfFile(ops.PasswordIn(password)); err != nil && !p.isExisting {
+			return "", false, &session.Failure{What: "cannot use " + p.file, Cause: err}
+		}
 	case p.variable != "":
 		password = e.Getenv(p.variable)
 	case p.stdin:

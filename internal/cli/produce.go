@@ -22,9 +22,11 @@ import (
 const produceDetail = `
 A line ends with LF or CR LF, and a byte order mark selects the encoding. A blank line is skipped if it can be no record.
 A file is checked first, so a bad line in it writes nothing. A pipe stops at that line, and says which lines are written.
+With a tab, a comma or a semicolon as -K, an empty row is skipped, and a cell with doubled quotes is rejected.
 
 --json reads what consume -o json writes, one object per line:
 {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1767225600000}
+A line needs value or valueJson; a tombstone has "value":null.
 A record keeps its bytes and its partition. An edited keyJson or valueJson is encoded with the record's schema.
 A line whose bytes do not match their checksum is rejected. A line that you write yourself needs no checksums.
 A dead letter goes to the partition that its headers name. If they name another topic, it needs --origin.

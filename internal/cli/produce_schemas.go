@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -143,9 +142,6 @@ func (w *schemaEncoder) Encode(r *kgo.Record, j *records.JSON, line []byte) (err
 		return err
 	}
 	isUndecoded := j.Offset != nil && j.ValueJSON == nil
-	if isUndecoded && r.Value == nil && !hasField(line, "value") {
-		return errors.New(`the consumed record has lost its value; a tombstone needs "value":null`)
-	}
 	if isUndecoded && w.values == nil && (w.file == nil || !json.Valid(r.Value)) {
 		return nil // consume has not decoded it, so --proto-file does not apply
 	}

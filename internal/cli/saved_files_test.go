@@ -40,6 +40,9 @@ func TestProduceReadsLinesAsPeopleSaveThem(t *testing.T) {
 		"utf-16":       {inUTF16("bär:1\r\nbob:-\r\n"), "-K : --null -", "[bär][1]1 [bob][]-1 "},
 		"blank":        {"alice:1\n \n\r\nbob:2\n\n", "-K :", "[alice][1]1 [bob][2]1 "},
 		"empty-value":  {"a\r\r\n\r\n\xe4\rb\r", "", "[][a\r]2 [][]0 [][\xe4\rb\r]4 "},
+		"empty-rows":   {"a\t1\r\n\t\r\nb\t\r\n\t\t\r\n", `-K \t -Z`, "[a][1]1 [b][]-1 "},
+		"json-cells":   {`"a",{"":"","b":""}` + "\n,\n" + `b,""`, "-K ,", `["a"][{"":"","b":""}]14 [b][""]2 `},
+		"tombstone":    {`{"key":"a","value":null}`, "--json", "[a][]-1 "},
 		"binary":       {"\r\x01\x02\r", "", "[][\r\x01\x02\r]4 "},
 		"blank-json":   {"\xef\xbb\xbf{\"value\":\"a\"}\r\n\r\n", "--json", "[][a]1 "},
 		"blank-schema": {"{\"id\":1}\n\n{\"id\":2.0}\n", "--value-schema order", `[][{"id":1}]8 [][{"id":2}]8 `},
@@ -51,6 +54,23 @@ func TestProduceReadsLinesAsPeopleSaveThem(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestPasswordFileWithTrailingSpacesSetsNoPassword(t *testing.T) {
+	t.Parallel()
+	o := oneBroker(t)
+	file := writeTemporary(t, "password", "long enough secret \r\n")
+	declared := filepath.Join(filepath.Dir(file), "users.yaml")
+	if err := os.WriteFile(declared, []byte("users:\n  - name: ann\n    password: {file: password}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"user", "create", "ann", "--password-file", file}, {"user", "hash", "ann", "--password-file", file},
+		{"apply", declared, "--execute"}} {
+		o.expect("ends with white space", o.run(1, args...))
+	}
+	if users := o.run(0, "user", "list"); strings.Contains(users, "ann") {
+		t.Errorf("the users are %s", users)
 	}
 }
 
@@ -76,17 +96,21 @@ func TestFileWithABadLineWritesNothing(t *testing.T) {
 	}
 	for topic, tt := range map[string]struct{ file, flags, want string }{
 		"schema":       {strings.Repeat("{\"id\":1}\n", 30_000) + `{"id":"two"}`, "--value-schema order", "line 30001"},
+		"no-value":     {`{"key":"a","value":"1"}` + "\n" + `{"key":"a","headers":[{"key":"h","value":"x"}]}`, "--json", "line 2: it has no value"},
+		"quoted-cell":  {"a\t1\nb\t\"{\"\"id\"\":2}\"\r\n", `-K \t`, "line 2: it has a cell with doubled quotes"},
+		"third-cell":   {"a\t1\t\"5\"\" disk\"\n", `-K \t`, "line 1: it has a cell with doubled quotes"},
+		"quoted-csv":   {`a,"{""id"":2,""n"":3}"`, "-K ,", "line 1: it has a cell with doubled quotes"},
 		"separator":    {"a:1\n\nb\n", "-K :", "line 3"},
-		"latin-1":      {"{\"key\":\"a\"}\n{\"key\":\"B\xe4r\"}\n", "--json", "line 2: key: it is not UTF-8"},
+		"latin-1":      {"{\"value\":\"a\"}\n{\"key\":\"B\xe4r\"}\n", "--json", "line 2: key: it is not UTF-8"},
 		"latin-1-avro": {"{\"id\":1}\n{\"id\":\"\xe4\"}\n", "--value-schema order", "not UTF-8"},
 		"large":        {"a\n" + strings.Repeat("x", 3<<20), "", "line 2: it is too large"},
 		"cr":           {"alice:1\rb\x8ar:\r", "-K : -Z", "CR alone"},
 		"cr-json":      {"{}\r{}", "--json", "CR alone"},
 		"cr-large":     {strings.Repeat("a\r", 1<<20), "", "CR alone"},
 		"small":        {"a\n" + strings.Repeat("x", 10_000), "", "line 2: it is too large"},
-		"small-header": {`{}` + "\n" + `{"headers":[{"key":"` + strings.Repeat("x", 10_000) + `"}]}`, "--json", "line 2: it is too large"},
+		"small-header": {`{"value":""}` + "\n" + `{"value":"","headers":[{"key":"` + strings.Repeat("x", 10_000) + `"}]}`, "--json", "line 2: it is too large"},
 		"compressed":   {"a\n" + noise.String(), "--compression zstd", "line 2: it is too large"},
-		"microseconds": {"{}\n{\"timestamp\":1767225600000000}", "--json", "line 2: its timestamp"},
+		"microseconds": {"{\"value\":\"\"}\n{\"value\":\"\",\"timestamp\":1767225600000000}", "--json", "line 2: its timestamp"},
 		"compacted":    {"a:1\n:2\n", "-K : -Z", "line 2: it has no key"},
 	} {
 		t.Run(topic, func(t *testing.T) {

@@ -102,6 +102,8 @@ func (c *Cluster) Execute(ctx context.Context, p *Plan, confirmed []string, gete
 				r.problems = append(r.problems, problem)
 			} else if err := auth.CheckPasswordLength(change.credential.User, password.Reveal(), minLength); err != nil {
 				r.problems.Add(change.at, "%v", err)
+			} else if err := ops.CheckPasswordOfFile(password.Reveal()); err != nil && change.credential.Password.File != "" {
+				r.problems.Add(change.at, "user %s: %v", change.credential.User, err)
 			}
 			r.passwords[change.credential.Login] = password
 		}

@@ -30,6 +30,7 @@ type LineParser struct {
 	key, value               encodedBytes
 	headerKey, headerValue   encodedBytes
 	headers                  [][2]encodedBytes
+	hasValue                 bool
 
 	lineMemory, headerMemory []fieldMemory // for each field
 }
@@ -74,7 +75,7 @@ func NewLineParser() *LineParser {
 // the other fields of the line, which are valid until the next call.
 func (p *LineParser) Parse(line []byte, r *kgo.Record) (*JSON, error) {
 	p.parsed, p.key, p.value, p.headers = JSON{}, encodedBytes{}, encodedBytes{}, p.headers[:0]
-	p.line, p.pos = line, 0
+	p.line, p.pos, p.hasValue = line, 0, false
 	if err := p.readObject(p.lineFields, p.lineMemory); err != nil {
 		return nil, err
 	}
@@ -101,6 +102,9 @@ func (p *LineParser) Parse(line []byte, r *kgo.Record) (*JSON, error) {
 	}
 	return j, err
 }
+
+// HasValue reports whether the last line has the field value, which may be null, or the field valueJson.
+func (p *LineParser) HasValue() bool { return p.hasValue || p.parsed.ValueJSON != nil }
 
 // decode returns the bytes. what and removable name the field and those that protect it, for an error.
 func (e encodedBytes) decode(what, removable string) (data []byte, err error) {
@@ -168,6 +172,7 @@ func (p *LineParser) readField(target any, memory *fieldMemory) (err error) {
 	first := p.peek()
 	switch target := target.(type) {
 	case *[]byte:
+		p.hasValue = p.hasValue || target == &p.value.text
 		if first == '"' {
 			*target, err = p.readString()
 			return err

@@ -61,6 +61,7 @@ type lineConverter struct {
 	parser  *records.LineParser
 	empty   records.JSON
 	chunks  *sync.Pool
+	signs   *spreadsheetSigns
 }
 
 func (c *lineConverter) convertAll(lines records.Lines) *chunk {
@@ -77,7 +78,7 @@ func (c *lineConverter) convertAll(lines records.Lines) *chunk {
 		line.number, line.from.Partition = number, replay.AnyPartition
 		line.err = c.convert(line, text)
 		// Editors leave blank lines. Without a key separator or a schema they are records, because a value may be empty.
-		if line.err != nil && c.o.readsText() && len(bytes.TrimSpace(text)) == 0 {
+		if errors.Is(line.err, errEmptyRow) || (line.err != nil && c.o.readsText() && len(bytes.TrimSpace(text)) == 0) {
 			*line, all.lines = inputLine{}, all.lines[:count]
 		}
 	}
@@ -108,6 +109,9 @@ func (c *lineConverter) convert(line *inputLine, text []byte) error {
 		if err := o.checkOutcome(j.Transaction); err != nil {
 			return err
 		}
+		if !c.parser.HasValue() { // a filter that has lost the field would otherwise delete the key
+			return errors.New(`it has no value; a tombstone needs "value":null`)
+		}
 		line.from.Topic, line.from.PartitionCount = j.Topic, j.PartitionCount
 		if j.Partition != nil {
 			line.from.Partition = *j.Partition
@@ -119,6 +123,11 @@ func (c *lineConverter) convert(line *inputLine, text []byte) error {
 			break
 		} else if !ok {
 			return fmt.Errorf("the line does not contain the key separator %q", o.KeySeparator)
+		}
+		if o.mayBeSpreadsheet() {
+			if err := c.signs.check(text, o.KeySeparator); err != nil {
+				return err
+			}
 		}
 		r.Key, r.Value = o.nilIfNullMarker(key), o.nilIfNullMarker(value)
 	default:
@@ -215,7 +224,7 @@ func (p *placer) forEachChunk(ctx context.Context, in io.Reader, use func(*chunk
 		in = textfile.NewReader(in)
 	}
 	newConverter := func() func(records.Lines) *chunk {
-		c := &lineConverter{o: p.o, parser: records.NewLineParser(), chunks: &p.chunks}
+		c := &lineConverter{o: p.o, parser: records.NewLineParser(), chunks: &p.chunks, signs: &p.signs}
 		if p.o.NewEncoder != nil {
 			c.encoder = p.o.NewEncoder()
 		}
@@ -251,6 +260,9 @@ func lineFailure(line int, err error) error {
 	}
 	if errors.Is(err, errLinesWithCR) {
 		f.Advice = `Convert them, for example with tr '\r' '\n'. If the input is one value that contains CR, end it with LF.`
+	}
+	if errors.Is(err, errQuotedCell) {
+		f.Advice = "Convert the rows to lines for --json with a tool that reads CSV. These can also have the quotes, if they are meant."
 	}
 	if errors.Is(err, replay.ErrForeignLetter) {
 		f.Advice = "Leave out the dead letters of that topic. If they belong in this one, add --origin with that topic's name."

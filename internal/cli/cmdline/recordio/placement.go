@@ -37,6 +37,7 @@ type placer struct {
 	earliestMs, latestMs int64 // of the timestamps that checkLimits has accepted
 
 	chunks sync.Pool
+	signs  spreadsheetSigns
 
 	warnedOfTombstone, warnedOfAge, warnedOfAttempts bool
 }

@@ -144,6 +144,9 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 	if wasMissing && (result.count() > 0 || places.target.PartitionCount > 0) {
 		fmt.Fprintf(e.Stderr, "barnabas: created the topic %s, which did not exist\n", o.Topic)
 	}
+	if result.count() > 0 || readErr == nil {
+		places.signs.warn(e.Stderr)
+	}
 	if s.aborted > 0 {
 		fmt.Fprintf(e.Stderr, "barnabas: warning: left out %s of aborted transactions; --uncommitted writes them\n", ops.FormatCount(s.aborted, "record"))
 	}
