@@ -20,7 +20,7 @@ var foreign = strings.Fields(`
 	org.apache.kafka.common.DirectoryId RecordNameStrategy service.VerifyAPREQ Conn.ReadBatch
 	barnabas.incidents barnabas.initial.controllers barnabas.initial.features barnabas.metadata.dir barnabas.metadata.version barnabas_test_broker.Broker
 	normalize.schemas hostPath subPath podSecurityContext.runAsUser
-	schema.history.internal.kafka.bootstrap.servers snapshot.mode
+	schema.history.internal.kafka.bootstrap.servers snapshot.mode config.properties.exclude
 `)
 
 func TestPagesNameOnlyWhatExists(t *testing.T) {
