@@ -17,6 +17,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -214,6 +216,29 @@ func TestTargetThatCannotTakeAShareGroup(t *testing.T) {
 	if n := len(readAll(t, target, "jobs")); n != 3 || len(plan.Lacks) != 1 || plan.Lacks[0].What != "the offsets of share group mailer" {
 		t.Errorf("without share groups, the target has %d records, and the lacks are %+v", n, plan.Lacks)
 	}
+}
+
+// A broker reports a share group whose state has no coordinator like one that has not begun.
+func TestShareGroupWithoutItsStateIsALack(t *testing.T) {
+	t.Parallel()
+	brokers := brokertest.StartCluster(t, 3, "offsets.topic.num.partitions=1", "offsets.topic.replication.factor=3",
+		"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1")
+	c := connect(t, brokers[0])
+	plan, err := PlanRestore(t.Context(), c, save(t, startQueue(t, "jobs"), "jobs"), RestoreOptions{Replicas: 3})
+	executePlan(t, plan, err)
+	expectQueue(t, c, "jobs", 1)
+
+	all, err := c.metadata(t.Context())
+	must(t, err)
+	leader := int(all.Topics[metadata.ShareStateTopic].Partitions[0].Leader)
+	brokers[leader-1].Stop()
+	c = connect(t, brokers[leader%3])
+	testkit.Eventually(t, "the start offset is reported as lacking", func() bool {
+		topic := &Topic{Name: "jobs"}
+		lacks, _ := c.readOffsets(t.Context(), []*Topic{topic})
+		return slices.Equal(topic.Offsets, []Offset{{Group: "mailer", IsShare: true}}) &&
+			slices.ContainsFunc(lacks, func(l Lack) bool { return l.What == "start offsets of share group mailer in jobs" })
+	})
 }
 
 // A broker before 4.1 cannot list the groups that have settings, so those that exist are asked.
