@@ -306,14 +306,20 @@ func checkDiskSpace(s *ops.State, moves []ops.Move, room map[int32]int64) error 
 }
 
 // warnOfNoSpareReplica warns of the partitions that lose replicas, and then need all the remaining ones for writes with acks=all.
+// A default minimum falls instead, which is worth a warning too.
 func warnOfNoSpareReplica(s *ops.State, w io.Writer, moves []ops.Move) {
-	var tight ops.PartitionTally
+	var tight, weakened ops.PartitionTally
 	for _, move := range moves {
 		p, _ := s.Find(move.Topic, move.Partition)
-		if left := len(move.To); left > 1 && left < len(p.Replicas) && left <= p.MinISR {
+		switch left := len(move.To); {
+		case left <= 1 || left >= len(p.Replicas) || left > p.MinISR:
+		case p.HasDefaultMinISR:
+			weakened.Add(p)
+		default:
 			tight.Add(p)
 		}
 	}
 	const problem = "unless you lower min.insync.replicas, these partitions will reject writes while one of their brokers is down"
 	printEach(w, "barnabas: warning: ", tight.AppendLine(nil, problem))
+	printEach(w, "barnabas: warning: ", weakened.AppendLine(nil, "the default of min.insync.replicas falls to 1 for the topics of these partitions"))
 }

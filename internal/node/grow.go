@@ -100,7 +100,7 @@ func (n *Node) growOnce(ctx context.Context) (isStalled bool, err error) {
 	return n.addReplicas(ctx, image, moves, true)
 }
 
-// growingTopics returns the topics that lack replicas. A factor that the operator has set since their creation limits them.
+// growingTopics returns the topics that may lack replicas.
 func (n *Node) growingTopics(image *metadata.Image) (ofContainer, marked []balance.Growth) {
 	for _, g := range admin.GrowingTopics(n.opts.Config) {
 		if t := image.Topic(g.Name); t != nil {
@@ -109,11 +109,15 @@ func (n *Node) growingTopics(image *metadata.Image) (ofContainer, marked []balan
 	}
 	for t, marks := range image.MarkedTopics() {
 		if marks.Replicas > 0 {
-			limit := cmp.Or(admin.ChosenReplicationFactor(n.opts.Config, t.Name), marks.Replicas)
-			marked = append(marked, balance.Growth{Topic: t, Replicas: min(marks.Replicas, limit)})
+			marked = append(marked, balance.Growth{Topic: t, Replicas: n.wantedReplicas(t, marks)})
 		}
 	}
 	return ofContainer, marked
+}
+
+// wantedReplicas returns the replicas to which a topic grows, or 0. A factor that the operator has set since its creation limits them.
+func (n *Node) wantedReplicas(t *metadata.Topic, marks metadata.TopicMarks) int {
+	return min(marks.Replicas, cmp.Or(admin.ChosenReplicationFactor(n.opts.Config, t.Name), marks.Replicas))
 }
 
 // roomForGrowth asks the brokers for their disks. A tenant keeps a fifth of its limit, because its producers fail once it is full.
@@ -199,5 +203,5 @@ func (n *Node) alterSettings(ctx context.Context, command metadata.IncrementalAl
 func (n *Node) isGrowing(topic string) bool {
 	image := n.store.Image()
 	t := image.Topic(topic)
-	return t != nil && image.Marks(t.ID).Replicas > 0
+	return t != nil && t.FewestReplicas() < n.wantedReplicas(t, image.Marks(t.ID))
 }

@@ -82,6 +82,9 @@ func (t *droppedTopic) newTopic(m *metadata.Image, mirror *metadata.Mirror, sour
 		made.Configs = append(made.Configs, metadata.ConfigEntry{Name: key, Value: new(settings[key])})
 	}
 	if len(t.Replicas) == 0 {
+		if mirror.ReplicationFactor == -1 { // brokers of this cluster may be late
+			made.GrowsTo = min(source.Replicas, metadata.SafeReplicas)
+		}
 		return made
 	}
 

@@ -218,6 +218,16 @@ func TestStoredMinimumIsTheTopicsOwnUnderApache(t *testing.T) {
 	d.expect("after a deletion", "", false)
 }
 
+func TestMirrorTopicGrowsToTheReplicasOfItsSource(t *testing.T) {
+	d := newDefaultsCluster(t, 1)
+	for factor, want := range map[int16]int16{-1: 3, 1: 0} {
+		made := new(droppedTopic).newTopic(d.image, &metadata.Mirror{ReplicationFactor: factor}, metadata.MirrorTopicChange{Name: "m", Partitions: 1, Replicas: 3})
+		if made.ReplicationFactor != 1 || made.GrowsTo != want {
+			t.Errorf("with the mirror's factor %d: %+v", factor, made)
+		}
+	}
+}
+
 func TestMarksLastAsLongAsTheirTopic(t *testing.T) {
 	d := newDefaultsCluster(t, 3)
 	id := d.image.Topic("t").ID

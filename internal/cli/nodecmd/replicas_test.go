@@ -45,6 +45,7 @@ func TestClusterKeepsSeveralCopiesByDefault(t *testing.T) {
 	single.run("cluster reassign", 0)
 	single.awaitEnd()
 
+	n.command(0, "cluster reassign orders --replicas 2", "falls to 1")
 	n.command(0, "config set topic orders min.insync.replicas=2")
 	n.command(0, "cluster reassign orders --replicas 2 --execute --wait 2m", "will reject writes")
 	tight := n.advice(incident.KindFewReplicas + " two")

@@ -11,14 +11,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// MinISR is the min.insync.replicas of a topic.
+type MinISR struct {
+	Value     int
+	IsDefault bool // no one has chosen it
+}
+
 // MinISRs returns min.insync.replicas by topic. It leaves out the topics on which the user lacks DescribeConfigs, and denial is the
 // error of the first. It also leaves out the topics that the broker does not know, and returns them in deleted.
-func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[string]int, deleted map[string]bool, denial, err error) {
+func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[string]MinISR, deleted map[string]bool, denial, err error) {
 	resp, err := request(ctx, from, ConfigsRequest(kmsg.ConfigResourceTypeTopic, names, "min.insync.replicas"))
 	if err != nil {
 		return nil, nil, nil, wrapError(err, "cannot read settings")
 	}
-	out, deleted = map[string]int{}, map[string]bool{}
+	out, deleted = map[string]MinISR{}, map[string]bool{}
 	for i, r := range resp.Resources {
 		err := ConfigsError(resp.Resources[i : i+1])
 		if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
@@ -30,7 +36,8 @@ func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[
 		}
 		for _, entry := range r.Configs {
 			if entry.Value != nil {
-				out[r.ResourceName], _ = strconv.Atoi(*entry.Value)
+				value, _ := strconv.Atoi(*entry.Value)
+				out[r.ResourceName] = MinISR{Value: value, IsDefault: entry.Source == kmsg.ConfigSourceDefaultConfig}
 			}
 		}
 	}

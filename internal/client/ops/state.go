@@ -53,6 +53,8 @@ type Partition struct {
 	MinISR    int     // min.insync.replicas, or the number of replicas if that is less
 	Size      int64   // size of the largest replica in bytes; 0 until SetSizes is called
 	Load      int64   // bytes written to the partition in the last loadWindow; 0 until SetLoads is called
+
+	HasDefaultMinISR bool // no one has chosen MinISR, so it falls to 1 with fewer than three replicas
 }
 
 // Name returns the partition's topic and number.
@@ -213,9 +215,9 @@ func (c *Cluster) readPartitions(ctx context.Context, newest kmsg.Requestor, s *
 			if move, ok := targets[protocol.TopicPartition{Topic: *t.Topic, Partition: p.Partition}]; ok {
 				out.Moving, out.Replicas, out.Origin = true, move.Target(), move.Origin()
 			}
-			out.MinISR = min(minISR[*t.Topic], len(out.Replicas))
+			out.MinISR, out.HasDefaultMinISR = min(minISR[*t.Topic].Value, len(out.Replicas)), minISR[*t.Topic].IsDefault
 			if out.Moving { // the replicas that are being added do not count yet
-				out.MinISR = min(minISR[*t.Topic], len(out.Origin))
+				out.MinISR = min(minISR[*t.Topic].Value, len(out.Origin))
 			}
 			s.Partitions = append(s.Partitions, out)
 		}
