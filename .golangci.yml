@@ -113,7 +113,7 @@ linters:
         text: '`(os\.Stat|filepath\.EvalSymlinks|platform\.Writable)`'
         linters: [forbidigo]
       # The audit log and telemetry go to files or pipes that other programs read.
-      - path: ^broker/(audit/(chained_file|default_file|end_mark|file|open|read|rotation|scan|unreadable)|telemetry/receiver)\.go$
+      - path: ^broker/(audit/(chained_file|default_file|end_mark|file|hidden_names|open|read|rotation|scan|unreadable)|telemetry/receiver)\.go$
         text: 'Env\.FS'
         linters: [forbidigo]
       # ZooKeeper, Kerberos and LDAP need servers that no simulation has.

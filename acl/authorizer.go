@@ -51,6 +51,9 @@ type Options struct {
 	// to such a topic, or to create, alter or delete it, a principal needs an ACL with the topic's literal name. An ACL for * or
 	// for a prefix is not enough, and neither is AllowEveryoneIfNoACLFound. Apache Kafka has no such topics.
 	ProtectedTopics []string
+	// AuditTopic is the topic to which the brokers write the audit log, or "". To read it, or the name [AuditTopic], a principal needs
+	// an ACL with the literal name too.
+	AuditTopic string
 	// BrokersProveSecret is true if brokers authenticate to each other with the cluster secret. If it is false, a principal that
 	// has ClusterAction counts as a broker, and may write to the ProtectedTopics. If it is true, ClusterAction gives no such
 	// permission.

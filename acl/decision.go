@@ -23,7 +23,7 @@ const (
 	SuperUser
 	// NoAuthorizer: no authorizer is configured, so everything is allowed.
 	NoAuthorizer
-	// ProtectedTopic: the topic is one of Options.ProtectedTopics, and no ACL with its name allows the change.
+	// ProtectedTopic: the action changes one of Options.ProtectedTopics or reads the audit log, and no ACL with the name allows it.
 	ProtectedTopic
 )
 
@@ -74,7 +74,7 @@ func (d Decision) Why() string {
 	case d.Reason == NoAuthorizer:
 		return "no authorizer is configured"
 	case d.Reason == ProtectedTopic:
-		return "the broker keeps its own data in this topic, so a change needs an ACL with the topic's name"
+		return "the broker keeps its own data in this topic, so this operation needs an ACL with the topic's name"
 	case d.Covered:
 		return "ACLs cover the resource, but none allows this principal this operation from this host"
 	default:

@@ -35,6 +35,8 @@ type LintOptions struct {
 	// HidesTokenSecrets is true if a principal that may describe a delegation token does not see the token's secret
 	// (barnabas.delegation.token.hide.hmac).
 	HidesTokenSecrets bool
+	// ProtectedTopics are those of [Options].
+	ProtectedTopics []string
 }
 
 // Lint looks for ACLs that do nothing, or more than their author probably meant. Findings come
@@ -55,7 +57,7 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 		}
 		s.lintSingleACL(b, o, add)
 		candidates := index.candidates(b)
-		if other := findShadowing(b, candidates); other != nil {
+		if other := findShadowing(b, o.mayReplace(b, candidates)); other != nil {
 			add(Shadowed, other, "another ACL already decides every request that this one matches")
 		}
 		if b.Permission == Deny && (b.Operation == Read || b.Operation == Write) && !deniesDescribe(b, candidates) {
@@ -127,6 +129,18 @@ func (b *Binding) privilegeEscalation(o LintOptions) string {
 		return "gets the secrets of delegation tokens, which log in as their owners, unless barnabas.delegation.token.hide.hmac is true"
 	}
 	return ""
+}
+
+// mayReplace returns the candidates that could make b useless. An Allow for * or a prefix does not give what one with the name of a
+// protected topic or of the audit log gives. An operator who deleted the latter as shadowed would lock its principal out.
+func (o *LintOptions) mayReplace(b *Binding, candidates []*Binding) []*Binding {
+	isProtected := b.ResourceName == AuditTopic || slices.Contains(o.ProtectedTopics, b.ResourceName)
+	if !isProtected || b.ResourceType != TopicResource || b.PatternType != Literal {
+		return candidates
+	}
+	return slices.DeleteFunc(slices.Clone(candidates), func(c *Binding) bool {
+		return c.Permission == Allow && (c.PatternType != Literal || c.ResourceName != b.ResourceName)
+	})
 }
 
 // findShadowing returns another ACL that makes b useless, or nil. Such an ACL matches every request that b matches. It either has the

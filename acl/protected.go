@@ -17,8 +17,20 @@ func (a *StandardAuthorizer) Protects(topic string) bool {
 	})
 }
 
-// lacksProtectedTopicACL reports whether an action must be denied although the ordinary rules allow it. That is the case if the
-// action changes a protected topic, and no ACL with the topic's literal name allows the action.
+// needsLiteralACL reports whether an action changes a protected topic, or reads the audit log. The log names every user and resource,
+// and an ACL for * or a prefix may be older than the log, so its author has not meant to show all that.
+func (a *StandardAuthorizer) needsLiteralACL(op Operation, resource Resource) bool {
+	switch {
+	case resource.Type != TopicResource:
+		return false
+	case op == Read:
+		return resource.Name == AuditTopic || (resource.Name == a.opts.AuditTopic && resource.Name != "")
+	}
+	return changesTopic&(1<<op) != 0 && a.Protects(resource.Name)
+}
+
+// lacksProtectedTopicACL reports whether an action must be denied although the ordinary rules allow it. That is the case if
+// needsLiteralACL holds, and no ACL with the topic's literal name allows the action.
 //
 // There is an exception for brokers, which write to these topics by sending requests to each other. A principal that has ClusterAction on
 // the cluster counts as a broker, and needs no such ACL for Write. The exception does not apply in two cases:
@@ -26,7 +38,7 @@ func (a *StandardAuthorizer) Protects(topic string) bool {
 //   - The principal has ClusterAction only through Options.AllowEveryoneIfNoACLFound. Every client would then count as a broker.
 //   - Options.BrokersProveSecret is set. Brokers are then recognized by the cluster secret.
 func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool {
-	if q.Resource.Type != TopicResource || changesTopic&(1<<q.Operation) == 0 || !a.Protects(q.Resource.Name) {
+	if !a.needsLiteralACL(q.Operation, q.Resource) {
 		return false
 	}
 	if q.Operation == Write && !a.opts.BrokersProveSecret {

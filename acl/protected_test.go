@@ -50,3 +50,39 @@ func TestProtectedTopicNeedsACLWithItsName(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditLogIsReadOnlyWithItsName(t *testing.T) {
+	for _, name := range []string{acl.AuditTopic, "audit"} {
+		rule := func(permission acl.Permission, op acl.Operation, pattern acl.PatternType, name string) acl.Binding {
+			return acl.Binding{ResourceType: acl.TopicResource, ResourceName: name, PatternType: pattern,
+				Principal: "User:app", Host: "*", Operation: op, Permission: permission}
+		}
+		all, literal := rule(acl.Allow, acl.All, acl.Literal, "*"), rule(acl.Allow, acl.Read, acl.Literal, name)
+		for _, tt := range []struct {
+			what    string
+			options acl.Options
+			acls    []acl.Binding
+			want    bool
+		}{
+			{what: "wildcard", acls: []acl.Binding{all}},
+			{what: "the whole name as a prefix", acls: []acl.Binding{rule(acl.Allow, acl.Read, acl.Prefixed, name)}},
+			{what: "no ACL found", options: acl.Options{AllowEveryoneIfNoACLFound: true}},
+			{what: "the name for another operation", acls: []acl.Binding{all, rule(acl.Allow, acl.Describe, acl.Literal, name)}},
+			{what: "the name and a denial", acls: []acl.Binding{literal, rule(acl.Deny, acl.Read, acl.Literal, "*")}},
+			{what: "the name", acls: []acl.Binding{all, literal}, want: true},
+			{what: "super user", options: acl.Options{SuperUsers: []auth.Principal{auth.User("app")}}, want: true},
+		} {
+			tt.options.AuditTopic = "audit"
+			a := acl.NewStandardAuthorizer(tt.options)
+			a.Swap(acl.NewSnapshot(slices.Values(tt.acls)))
+			if d := a.Authorize(auth.User("app"), netip.MustParseAddr("10.0.0.1"), acl.Read, acl.Topic(name)); d.Allowed != tt.want {
+				t.Errorf("%s, %s: allowed: %t, because %s", name, tt.what, d.Allowed, d.Why())
+			}
+		}
+		for _, f := range acl.NewSnapshot(slices.Values([]acl.Binding{all, literal})).Lint(acl.LintOptions{ProtectedTopics: []string{"audit"}}) {
+			if f.Kind == acl.Shadowed {
+				t.Errorf("the needed ACL counts as shadowed: %v", f.Binding)
+			}
+		}
+	}
+}

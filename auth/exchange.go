@@ -118,12 +118,13 @@ type Failure struct {
 	// Message goes to the client with SASL_AUTHENTICATION_FAILED. If it is empty, the client
 	// gets a general sentence that names only the mechanism.
 	Message string
-	// Reason is for the broker's log.
+	// Reason is for the broker's log. It must not quote a name from the client unless an account has that name; see User.
 	Reason error
 	// User is the principal whose password was wrong. It is zero if the user does not exist. An unknown name must not be shown as a user,
 	// because it may be a password that a person has typed into the wrong field.
 	User Principal
-	// Tried is the user name that the client has sent, whether or not the user exists. Only the audit log may have it.
+	// Tried is the user name that the client has sent, whether or not the user exists. Only the audit log may get it, which hides it
+	// unless the reason is an [AccountError].
 	Tried string
 	// Retriable means that the broker closes the connection without a response, so that the client tries again with the same credentials.
 	// Some Kerberos errors are retriable, for example.
@@ -131,19 +132,21 @@ type Failure struct {
 	// IsOutage is true for a retriable failure that happened because a user directory or a token issuer is down. The client is not at
 	// fault then. So the node reports the outage itself to operators, and does not count a failed login for this client.
 	IsOutage bool
+
+	isMessagePrivate bool // Message quotes a name that no account need have, so Error leaves it out
 }
 
 func (f *Failure) Error() string {
 	switch {
 	case f.Reason == nil:
 		return f.Message
-	case f.Message == "":
+	case f.Message == "", f.isMessagePrivate:
 		return f.Reason.Error()
 	}
 	return f.Message + ": " + f.Reason.Error()
 }
 
-// AccountError is the reason of a failed login for which a directory has found the account.
+// AccountError is the reason of a failed login whose name is that of a local user, or of an account of a directory.
 type AccountError struct {
 	Account Principal
 	Reason  error
@@ -155,15 +158,16 @@ func (e *AccountError) Error() string { return e.Reason.Error() }
 func (e *AccountError) Unwrap() error { return e.Reason }
 
 // TriedUser returns the user whose login has failed with err, such as User:alice, or "" if the client has named none. For an account
-// of a directory it returns the principal of its successful logins, so that one search of the audit log finds both.
-func TriedUser(err error) string {
+// of a directory it returns the principal of its successful logins, so that one search of the audit log finds both. Unless exists is
+// true, the name may be a password.
+func TriedUser(err error) (user string, exists bool) {
 	if e, ok := errors.AsType[*AccountError](err); ok {
-		return e.Account.String()
+		return e.Account.String(), true
 	}
 	if f, ok := errors.AsType[*Failure](err); ok && f.Tried != "" {
-		return User(f.Tried).String()
+		return User(f.Tried).String(), false
 	}
-	return ""
+	return "", false
 }
 
 // withTriedUser returns err with [Failure.Tried], if it is a Failure. It makes a copy, because a directory may return the same

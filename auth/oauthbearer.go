@@ -90,6 +90,7 @@ func (e *bearerExchange) Step(message []byte) (Step, error) {
 		return Step{}, &Failure{
 			Message: fmt.Sprintf("Authentication failed: Client requested an authorization id (%s) that is different from the token's principal name (%s)",
 				first.authzid, token.Principal),
+			Reason: fmt.Errorf("user %.128q requested a different authorization id", token.Principal), isMessagePrivate: true,
 		}
 	}
 	who, err := User(token.Principal).WithGroups(token.Groups)

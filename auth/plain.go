@@ -147,7 +147,8 @@ func (e *plainExchange) Step(token []byte) (_ Step, err error) {
 	}
 	if len(authzid) > 0 && string(authzid) != user {
 		// This comes after the password check, so that a client without the password learns nothing from it.
-		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", user, authzid)}
+		return Step{}, &Failure{Message: differentAuthorizationID, Reason: &AccountError{Account: who.Principal.WithoutGroups(),
+			Reason: fmt.Errorf("user %.128q requested a different authorization id", user)}}
 	}
 	return Step{Token: []byte{}, Done: who}, nil
 }
@@ -170,13 +171,12 @@ func (e *plainExchange) logIn(user string, password []byte) (*Identity, error) {
 	case err != nil:
 		return nil, &Failure{Reason: err, Retriable: true}
 	case rejection != nil:
-		return nil, invalidPasswordFailure(rejection)
+		return nil, invalidPasswordFailure(&AccountError{Account: User(user), Reason: rejection}) // the settings name it
+	case !fits && isInTable:
+		wrong := &AccountError{Account: User(user), Reason: fmt.Errorf("user %.128q has sent a wrong password", user)}
+		return nil, &Failure{Message: invalidPassword, Reason: wrong, User: User(user)}
 	case !fits:
-		failure := invalidPasswordFailure(fmt.Errorf("unknown user %.128q or wrong password", user))
-		if isInTable {
-			failure.User = User(user)
-		}
-		return nil, failure
+		return nil, invalidPasswordFailure(errors.New("PLAIN has no such user"))
 	}
 	return &Identity{Principal: User(user), Mechanism: MechanismPlain}, nil
 }

@@ -90,6 +90,8 @@ type ScramOptions struct {
 	Hash ScramHash
 	// Credential looks up a user's credential. The name comes from a client that is not yet authenticated.
 	Credential func(user string) (ScramCredential, bool)
+	// IsUser reports whether a user has a credential for any hash. The reason of a failure names only such a user. It may be nil.
+	IsUser func(user string) bool
 	// Token looks up a delegation token by its id, which comes from a client that is not yet authenticated. It is nil if
 	// tokens are not enabled.
 	Token func(id string) (DelegationTokenLogin, bool)
@@ -156,6 +158,7 @@ type scramExchange struct {
 
 	started     bool
 	user        string // the name that the client has sent; empty for a delegation token
+	isUser      bool   // a user has that name
 	known       error  // why the login must fail whatever the proof is, such as an unknown user; nil if the proof decides
 	credential  ScramCredential
 	identity    Identity
@@ -185,8 +188,7 @@ func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
 		e.user = first.user
 	}
 	if first.authzid != "" && first.authzid != first.user {
-		return Step{}, &Failure{Message: differentAuthorizationID,
-			Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", first.user, first.authzid)}
+		return Step{}, &Failure{Message: differentAuthorizationID}
 	}
 	e.lookUpCredentialOrFake(first)
 	ours := make([]byte, scramNonceBytes)
@@ -212,7 +214,7 @@ func (e *scramExchange) lookUpCredentialOrFake(first scramClientFirst) {
 	e.identity = Identity{Mechanism: o.Hash.Mechanism()}
 	found := false
 	if first.tokenAuth {
-		e.known = fmt.Errorf("there is no delegation token %.128q", first.user)
+		e.known = errors.New("there is no such delegation token")
 		if o.Token != nil {
 			var login DelegationTokenLogin
 			if login, found = o.Token(first.user); found {
@@ -225,9 +227,13 @@ func (e *scramExchange) lookUpCredentialOrFake(first scramClientFirst) {
 			}
 		}
 	} else {
-		e.known = fmt.Errorf("user %.128q has no credential for %s", first.user, o.Hash.Mechanism())
+		e.known = fmt.Errorf("%s has no such user", o.Hash.Mechanism())
 		e.identity.Principal = User(first.user)
 		e.credential, found = o.Credential(first.user)
+		e.isUser = (o.IsUser != nil && o.IsUser(first.user)) || found
+		if e.isUser {
+			e.known = fmt.Errorf("user %.128q has no credential for %s", first.user, o.Hash.Mechanism())
+		}
 	}
 	if found && !e.credential.isUsable(o.Hash) {
 		found, e.known = false, fmt.Errorf("the credential of %.128q is not usable: %d iterations", first.user, e.credential.Iterations)
@@ -303,15 +309,23 @@ func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
 	storedKey, serverKey, matches := e.credential.matchProof(h, e.authMessage, final.proof)
 	signature := macOf(h, serverKey, e.authMessage)
 	if e.known != nil {
-		return Step{}, &Failure{Reason: e.known}
+		return Step{}, &Failure{Reason: e.reason(e.known)}
 	}
 	if !matches {
-		return Step{}, &Failure{User: e.identity.Principal, Reason: fmt.Errorf("the proof does not match the credential of %v", e.identity.Principal)}
+		return Step{}, &Failure{User: e.identity.Principal, Reason: e.reason(fmt.Errorf("the proof does not match the credential of %v", e.identity.Principal))}
 	}
 	done := e.identity
 	done.ScramKey = NewSecret(string(storedKey))
 	done.ByOldPassword = !hmac.Equal(storedKey, e.credential.StoredKey)
 	return Step{Token: []byte("v=" + base64.StdEncoding.EncodeToString(signature)), Done: &done}, nil
+}
+
+// reason returns err as an [AccountError] if the client has named a user that exists.
+func (e *scramExchange) reason(err error) error {
+	if !e.isUser {
+		return err
+	}
+	return &AccountError{Account: e.identity.Principal, Reason: err}
 }
 
 // matchProof checks a proof against the user's current and old password, and returns the keys of the password that matches. If

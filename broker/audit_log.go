@@ -18,7 +18,7 @@ import (
 func (b *Broker) openAudit(ctx context.Context, c config.Audit) error {
 	opts := audit.Options{DeletesOldest: c.DeletesOldest(), FailClosed: c.FailClosed, Node: b.NodeID, Logger: b.Logger}
 	if b.opts.DefaultAudit != nil {
-		opts.Default = b.opts.DefaultAudit
+		opts.Default, opts.NameKey = b.opts.DefaultAudit, b.opts.DefaultAudit.NameKey
 	}
 	if c.LogFile != "" {
 		var dirs []string
@@ -29,7 +29,7 @@ func (b *Broker) openAudit(ctx context.Context, c config.Audit) error {
 		if err != nil {
 			return fmt.Errorf("barnabas.audit.log.file: %w", err)
 		}
-		opts.Sinks = append(opts.Sinks, f)
+		opts.Sinks, opts.NameKey = append(opts.Sinks, f), audit.OpenNameKey(c.LogFile, b.Logger)
 	}
 	if c.Topic != "" {
 		if err := b.ensureAuditTopic(ctx, c.Topic); err != nil {
@@ -117,7 +117,7 @@ func (h connectionHandler) Authenticated(c *network.Conn, a *network.Authenticat
 		e.Previous = a.Previous.String()
 	}
 	if a.Err != nil {
-		e.Outcome, e.Reason, e.Tried = audit.Failed, a.Err.Error(), auth.TriedUser(a.Err)
+		e.SetFailure(a.Err)
 		h.Audit.RecordAsync(e)
 		return nil
 	}

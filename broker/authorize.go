@@ -24,7 +24,7 @@ func NewAuthorizer(c config.Authorization) (acl.Authorizer, error) {
 		return nil, fmt.Errorf("barnabas.acl.principal.groups: %w", err)
 	}
 	return acl.NewStandardAuthorizer(acl.Options{SuperUsers: users, AllowEveryoneIfNoACLFound: c.AllowEveryoneIfNoACLFound,
-		DryRun: c.DryRun, Groups: groups, ProtectedTopics: c.ProtectedTopics, BrokersProveSecret: c.BrokersProveSecret}), nil
+		DryRun: c.DryRun, Groups: groups, ProtectedTopics: c.ProtectedTopics, AuditTopic: c.AuditTopic, BrokersProveSecret: c.BrokersProveSecret}), nil
 }
 
 // checkBrokersAreKnown returns an error if the cluster has other brokers, and the authorizer cannot distinguish them from clients. This

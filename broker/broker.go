@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -43,18 +44,19 @@ import (
 
 // Options of a Broker. Config, Logs and Store are required. The caller closes Logs and Store after the broker.
 type Options struct {
-	NodeID     int32
-	HostName   string               // advertised if a listener has no host name
-	Config     *config.Config       // the static configuration; dynamic settings come from Store
-	Logs       *log.Manager         // already open
-	Store      metadata.Store       // already open
-	Clustered  bool                 // true unless this broker runs standalone
-	Authorizer acl.Authorizer       // if nil, the authorizer that Config specifies is used
-	Version    string               // this program's version, for the log and metrics
-	Logger     *slog.Logger         // if nil, log output is discarded
-	Loggers    *loggers.Registry    // the log levels of Logger and its children; if nil, a new registry is used
-	OnConfig   func(*config.Config) // called when dynamic configuration changed; must not block
-	OnServing  func(*Broker)        // called before the first client is let in
+	NodeID        int32
+	HostName      string               // advertised if a listener has no host name
+	HostLoopbacks []netip.Addr         // the loopback addresses of the host's name, which a node that is local by default binds too
+	Config        *config.Config       // the static configuration; dynamic settings come from Store
+	Logs          *log.Manager         // already open
+	Store         metadata.Store       // already open
+	Clustered     bool                 // true unless this broker runs standalone
+	Authorizer    acl.Authorizer       // if nil, the authorizer that Config specifies is used
+	Version       string               // this program's version, for the log and metrics
+	Logger        *slog.Logger         // if nil, log output is discarded
+	Loggers       *loggers.Registry    // the log levels of Logger and its children; if nil, a new registry is used
+	OnConfig      func(*config.Config) // called when dynamic configuration changed; must not block
+	OnServing     func(*Broker)        // called before the first client is let in
 	// TopicOverrides returns the settings of a topic, with the retention that the node holds after a recovery of the quorum. It may be
 	// nil, and must not block.
 	TopicOverrides func(image *metadata.Image, topic string) map[string]string

@@ -32,7 +32,7 @@ func (b *Broker) listen(ctx context.Context, cfg config.Listener) (*listener, er
 	o := network.ListenerOptions{Name: cfg.Name, Host: cfg.Host, Port: cfg.Port, Authenticator: b.authenticator(cfg, authentication), InterBroker: cfg.InterBroker}
 	c := b.Config()
 	// A localhost that the user wrote binds one address, as on Apache Kafka. With ::1 too, ACLs for the host 127.0.0.1 would miss some clients.
-	o.BothLoopbacks = c.IsLocalByDefault()
+	o.BothLoopbacks, o.MoreLoopbacks, o.OnlyUser = c.IsLocalByDefault(), b.opts.HostLoopbacks, c.OnlyUser()
 	o.ProxyNetworks = c.ProxyNetworks(cfg.Name)
 	o.CertificateLogin = c.ListenerSwitch(cfg.Name, config.CertificateLoginKey)
 	// Kafka's default of 100 KB would disable the kernel's automatic buffer size, and a request of 1 MB would then cost a

@@ -176,10 +176,9 @@ func (p *secretProbe) keepResponse(resp kmsg.Response, err error) {
 	fmt.Fprintf(&p.responses, "%s %v\n", text, err)
 }
 
-// failLogins sends logins that fail at each step, and bytes that are not a login at all. The audit log may have every user name that was
-// tried, so user names are no secrets here.
+// failLogins sends logins that fail at each step, and bytes that are not a login at all. A name that no user has may be a password.
 func (p *secretProbe) failLogins(t *testing.T, b *loggedBroker) {
-	for _, token := range []string{"\x00alice\x00" + p.secret("wrong password"), "\x00a password for a name\x00x",
+	for _, token := range []string{"\x00alice\x00" + p.secret("wrong password"), "\x00" + p.secret("a password for a name") + "\x00x",
 		p.secret("no PLAIN"), "x\x00alice\x00" + p.secret("for another")} {
 		w := fixture.DialAddress(t, b.address)
 		p.keepResponse(w.Call(fixture.Handshake("PLAIN", 1)), nil)

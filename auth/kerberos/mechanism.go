@@ -267,7 +267,7 @@ func (e *exchange) handleLayerChoice(token []byte) (auth.Step, error) {
 	case "", e.identity.Principal.Name, e.context.client.String(), e.m.service.Service + "@" + e.m.service.Host, e.context.service:
 	default:
 		if !e.m.usesPAC { // an account has more names than its ticket shows
-			return auth.Step{}, authFailuref("%v requested a different authorization id, %.200q", e.context.client, authzid)
+			return auth.Step{}, authFailuref("%v requested a different authorization id", e.context.client)
 		}
 	}
 	if err := e.peer.CheckAdmission(e.identity.Principal); err != nil {

@@ -70,7 +70,8 @@ func TestFailedLoginNamesItsAccount(t *testing.T) {
 	for user, want := range map[string]string{"ALICE": "Account:alice@EXAMPLE.COM", "bob": "Account:bob@EXAMPLE.COM", "nobody": "User:nobody"} {
 		for range 2 { // the second rejection comes from the cache
 			_, err := d.LogIn(t.Context(), &d.peer, user, "guess", false)
-			if got := auth.TriedUser(&auth.Failure{Reason: errors.Join(errors.New("no SCRAM user"), err), Tried: user}); got != want {
+			got, exists := auth.TriedUser(&auth.Failure{Reason: errors.Join(errors.New("no SCRAM user"), err), Tried: user})
+			if got != want || exists != (user != "nobody") || strings.Contains(err.Error(), user) != exists {
 				t.Errorf("the login of %s is recorded for %s: %v", user, got, err)
 			}
 		}

@@ -135,7 +135,11 @@ func (d *Directory) logIn(ctx context.Context, peer *auth.Peer, c credential, pa
 		} else if isRequired || d.logins.use(l, d.now()) != nil {
 			wrong, _ := errors.AsType[rejectedPassword](err)
 			isRetriable := !isRejection(err)
-			return nil, &auth.Failure{Reason: fmt.Errorf("LDAP user %.128q: %w", c.user, err), User: wrong.account,
+			subject := "LDAP"
+			if _, isFound := errors.AsType[*auth.AccountError](err); isFound || password == nil { // any other name may be a password
+				subject = fmt.Sprintf("LDAP user %.128q", c.user)
+			}
+			return nil, &auth.Failure{Reason: fmt.Errorf("%s: %w", subject, err), User: wrong.account,
 				Retriable: isRetriable, IsOutage: isRetriable && d.Problem() != nil}
 		}
 	}

@@ -26,7 +26,8 @@ func TestBurstIsCountedForItsOwnUser(t *testing.T) {
 			l := New(Options{Sinks: []Sink{m}, DeletesOldest: isBounded})
 			fail := func(user string, times int) {
 				for range times {
-					l.RecordAsync(Event{Kind: Authentication, Outcome: Failed, Peer: "10.0.0.1", Mechanism: "PLAIN", Tried: user, Reason: "wrong"})
+					l.RecordAsync(Event{Kind: Authentication, Outcome: Failed, Peer: "10.0.0.1", Mechanism: "PLAIN", Tried: user, Reason: "wrong",
+						isTriedKnown: true})
 				}
 			}
 			want := func(counts map[string]int64) {

@@ -30,7 +30,8 @@ var errQueueFull = errors.New("the disk of the audit log does not keep up")
 // DefaultFile is the sink of a node whose operator has named no file. The operator has not asked for it, so it must not delay a start,
 // a request or a stop, whatever the disk does. One goroutine therefore opens and writes the file, and all others only queue lines.
 type DefaultFile struct {
-	Path string
+	Path    string
+	NameKey NameKey // for each Log that writes to the file
 
 	cancel  context.CancelFunc
 	wake    chan struct{} // capacity 1
@@ -48,11 +49,11 @@ type queuedLine struct {
 	done func(error)
 }
 
-// OpenDefault returns the default file at once. dirs are the data directories that are online. The file stays in the one that has it
+// OpenDefault returns the default file without opening it. dirs are the data directories that are online. The file stays in the one that has it
 // already, so that another order of log.dirs does not hide the history. The store must stay open until the file is closed.
 func OpenDefault(dirs []string, c config.Audit, node int32, store metadata.Store, logger *slog.Logger) *DefaultFile {
 	c.LogFile = newestFile(dirs, DefaultName)
-	return startDefaultFile(c.LogFile, func(ctx context.Context) (Sink, error) {
+	f := startDefaultFile(c.LogFile, func(ctx context.Context) (Sink, error) {
 		if c.IsBoundByDisk {
 			total, _, _ := platform.DiskSpace(filepath.Dir(c.LogFile))
 			c.MaxBytes = defaultMaxBytes(total)
@@ -63,6 +64,8 @@ func OpenDefault(dirs []string, c config.Audit, node int32, store metadata.Store
 		}
 		return sink, err
 	})
+	f.NameKey = OpenNameKey(c.LogFile, logger)
+	return f
 }
 
 // newestFile returns the path of the newest file with a name in one of the directories. If none has it, the path is in the first.

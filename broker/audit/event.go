@@ -49,7 +49,7 @@ type Event struct {
 
 	// The client and its connection.
 	Principal  string `json:"principal,omitempty"`
-	Tried      string `json:"tried,omitempty"`    // in a failed login: the user that the client has named, which need not exist
+	Tried      string `json:"tried,omitempty"`    // in a failed login: the user that the client has named, or its [NameKey] hash
 	Previous   string `json:"previous,omitempty"` // principal of the connection before this authentication
 	Peer       string `json:"peer,omitempty"`
 	Listener   string `json:"listener,omitempty"`
@@ -89,6 +89,14 @@ type Event struct {
 	// HasNoEffect is true if the request was only validated, or was rejected as a whole. Such an event goes to the sinks, but not
 	// to Options.Logger.
 	HasNoEffect bool `json:"-"`
+
+	isTriedKnown bool // an account has the name in Tried, so the Log does not hide it
+}
+
+// SetFailure records why a login has failed, and which user the client has named.
+func (e *Event) SetFailure(reason error) {
+	e.Outcome, e.Reason = Failed, reason.Error()
+	e.Tried, e.isTriedKnown = auth.TriedUser(reason)
 }
 
 // SetGroups sets e.Groups to the groups of a login, and e.GroupsFrom to their source. The caller must have set e.Mechanism,

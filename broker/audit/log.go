@@ -37,6 +37,7 @@ type Options struct {
 	// FailClosed makes Record wait until the event is stored, and return an error if that fails. The caller must then not
 	// do what it wanted to record. Otherwise a failure is only logged and counted.
 	FailClosed bool
+	NameKey    NameKey // that of the file among the sinks; default: a random one
 	Node       int32
 	Every      time.Duration    // similar denials are written at most once per this interval; default: 10 s
 	Now        func() time.Time // default: time.Now
@@ -77,6 +78,9 @@ const defaultEvery = 10 * time.Second
 // New returns a Log.
 func New(opts Options) *Log {
 	opts.Every = cmp.Or(opts.Every, defaultEvery)
+	if opts.NameKey == nil {
+		opts.NameKey = newNameKey()
+	}
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}
@@ -137,6 +141,9 @@ func (l *Log) complete(e *Event) {
 		e.Time = l.opts.Now()
 	}
 	e.Node, e.ClientID = l.opts.Node, e.ClientID[:min(len(e.ClientID), maxClientIDBytes)]
+	if e.Tried != "" && !e.isTriedKnown {
+		e.Tried = l.opts.NameKey.hide(e.Tried)
+	}
 }
 
 // writeRateLimited writes the event to every sink, and calls stored when all have finished. It returns false if the event is only

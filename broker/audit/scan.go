@@ -35,6 +35,8 @@ var errCRAlone = errors.New("its lines end with CR alone; save it with LF")
 
 // Scan returns the next page of the lines that a request selects, from the audit file at path and its rotated files. It parses no JSON
 // and keeps no state. A node may write and rotate the files at the same time.
+//
+// A text of the request also selects the failed logins in which it is the hidden name, and the page has that name in place of its hash.
 func Scan(ctx context.Context, path string, req adminapi.AuditScan) (page adminapi.AuditPage, err error) {
 	files, closeFiles, err := openLog(path)
 	defer closeFiles()
@@ -65,7 +67,10 @@ func Scan(ctx context.Context, path string, req adminapi.AuditScan) (page admina
 		return page, nil
 	}
 	page.IsUnchained = strings.HasPrefix(files[at].suffix, plainInfix)
+	key, _ := readNameKey(path) // without it, the caller learns from the page that hidden names were not compared
+	names := key.addHashes(&req)
 	isAtEnd, err := files[at].scan(ctx, offset, &req, &page)
+	page.Lines, page.HiddenPrefix = names.reveal(page.Lines), key.prefix()
 	offset += page.ScannedBytes
 	if isAtEnd {
 		at, offset = at+1, 0

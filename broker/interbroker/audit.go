@@ -62,7 +62,9 @@ func (n *Network) auditLoginWithoutSASL(s *stream, byAddress bool) {
 
 // auditFailedLogin records that a peer has failed to authenticate.
 func (n *Network) auditFailedLogin(s *stream, mechanism string, reason error) {
-	n.audit(s, &audit.Event{Kind: audit.Authentication, Outcome: audit.Failed, Mechanism: mechanism, Reason: reason.Error()})
+	e := &audit.Event{Kind: audit.Authentication, Mechanism: mechanism}
+	e.SetFailure(reason)
+	n.audit(s, e)
 }
 
 // auditDenial records that the principal of a stream may not do op to the cluster.

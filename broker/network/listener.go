@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/base/localuser"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
@@ -25,6 +26,10 @@ type ListenerOptions struct {
 	Authenticator Authenticator
 	// BothLoopbacks binds 127.0.0.1 and ::1 instead of Host, because clients resolve localhost to either.
 	BothLoopbacks bool
+	// MoreLoopbacks are further addresses that BothLoopbacks binds if it can.
+	MoreLoopbacks []netip.Addr
+	// OnlyUser is the user whose connections are accepted besides those of root; 0 accepts all.
+	OnlyUser int
 	// InterBroker exempts the listener from the broker-wide connection limits, unless it is the only listener.
 	InterBroker bool
 	// ProxyNetworks are the networks whose connections must begin with a header of the PROXY protocol.
@@ -99,6 +104,12 @@ func (l *Listener) bind(ctx context.Context, port int) error {
 		l.closeSockets()
 		return err
 	}
+	// No client is told to use these addresses, so the node can do without them.
+	for _, address := range l.options.MoreLoopbacks {
+		if err := l.addSocket(ctx, address.String(), l.Addr().Port); err != nil {
+			l.server.logger.Warn("cannot listen on the address of the host's name", "err", err)
+		}
+	}
 	return nil
 }
 
@@ -110,7 +121,7 @@ func (l *Listener) addSocket(ctx context.Context, host string, port int) error {
 	if tcp, ok := nl.(*net.TCPListener); ok && l.options.Backlog > 0 {
 		setBacklog(tcp, l.options.Backlog)
 	}
-	l.sockets = append(l.sockets, nl)
+	l.sockets = append(l.sockets, localuser.Only(l.options.OnlyUser, nl, l.server.logger, rejectOtherUser))
 	return nil
 }
 

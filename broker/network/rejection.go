@@ -38,7 +38,7 @@ type Rejection struct {
 	Code           protocol.ErrorCode // None if no code applies
 	Mechanism      string             // set for a failed authentication
 	HasCredentials bool               // the client has sent a certificate or a SASL token
-	Reason         error              // sensitive: it may quote an unknown user name, which could be a misplaced password
+	Reason         error
 }
 
 // The steps before the first request.

@@ -59,6 +59,7 @@ func (m *Manager) newMechanism(c *config.Config, listener, name string, file con
 		}
 		o := auth.ScramOptions{Hash: hash, Pepper: m.scramPepper, Now: m.opts.Clock.Now,
 			Iterations: func() int32 { return m.scramIterations.forMechanism(m.opts.Store.Image(), number) },
+			IsUser:     func(user string) bool { return isScramUser(m.opts.Store.Image(), user) },
 			Credential: func(user string) (auth.ScramCredential, bool) { return m.scramCredential(user, number) }}
 		if m.tokens.Enabled() {
 			o.Token = func(id string) (auth.DelegationTokenLogin, bool) { return m.findTokenForScram(id, hash) }

@@ -50,6 +50,8 @@ type AuditPage struct {
 	Holes        []AuditHole  `json:"holes,omitempty"`     // of these lines; the first page also has those between the files
 	Next         *AuditCursor `json:"next,omitempty"`      // nil in the last page
 	ScannedBytes int64        `json:"scannedBytes"`        // how much of the file was read for this page
+	// HiddenPrefix begins the hidden names that were compared with the texts. It is empty if the key for them is missing.
+	HiddenPrefix string `json:"hiddenPrefix,omitempty"`
 }
 
 // AuditHole is a time whose entries the files of an audit log may have lost.

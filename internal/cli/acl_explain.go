@@ -164,6 +164,7 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 	}
 	maps.Copy(values, ofBroker)
 	s.options.ProtectedTopics = config.ProtectedTopics(func(key string) string { return values[key] })
+	s.options.AuditTopic = values["barnabas.audit.topic"]
 	if s.options.SuperUsers, err = acl.ParseSuperUsers(values["super.users"]); err != nil {
 		return s, &session.Failure{What: "cannot read super.users", Cause: err}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
@@ -43,7 +44,11 @@ which broker it is. The ACLs come from that broker, and need Describe and Descri
 			if err != nil {
 				return err
 			}
-			found := authorizer.Snapshot().Lint(acl.LintOptions{TopicExists: func(name string) bool { return m.Topics.Has(name) || name == adminapi.AuditTopic }})
+			values, _ := a.SettingsOfAnyBroker(ctx, config.ProtectedTopicKeys...) // the other findings do not need this permission
+			found := authorizer.Snapshot().Lint(acl.LintOptions{
+				TopicExists:     func(name string) bool { return m.Topics.Has(name) || name == adminapi.AuditTopic },
+				ProtectedTopics: config.ProtectedTopics(func(key string) string { return values[key] }),
+			})
 			found = a.lintDeniedNames(ctx, a, authorizer.Snapshot(), found)
 			if adminURL != "" {
 				unused, err := a.unusedACLs(ctx, m, adminURL)

@@ -39,7 +39,7 @@ func auditSearchCommand() *command {
 	return &command{
 		name: "search", args: "[FILE]...", maxArgs: -1, summary: "Print the audit entries that match all flags, in the order of time",
 		detail: `
-Without FILE it searches all nodes, which needs Describe and DescribeConfigs on the cluster, and Read on the topic
+Without FILE it searches all nodes, which needs Describe and DescribeConfigs on the cluster, and Read on the literal topic
 ` + adminapi.AuditTopic + `. A FILE is the audit log of a node, or a copy; its rotated files are read too.
 A connection that was in use in the period has an entry from up to an hour before it. If a node, a time or the topic is
 not covered, the command says so and exits with 4. It does not verify the entries. With -o json it prints one object per
@@ -90,7 +90,8 @@ func (s *auditSearch) run(e *env, paths []string) error {
 		err := s.AddCluster(ctx, a.Admin, e.Timeout)
 		if auditsearch.IsDenial(err) {
 			return &session.Failure{What: "cannot search the audit log", Cause: err,
-				Advice: "A search needs Describe and DescribeConfigs on the cluster, and Read on the topic " + adminapi.AuditTopic + "."}
+				Advice: "A search needs Describe and DescribeConfigs on the cluster, and an ACL for Read that names the topic " +
+					adminapi.AuditTopic + "; one for * or a prefix is not enough."}
 		} else if err != nil {
 			return err
 		}

@@ -121,6 +121,7 @@ type Authorization struct {
 	AllowEveryoneIfNoACLFound bool     `key:"allow.everyone.if.no.acl.found"`
 	DryRun                    bool     `key:"barnabas.acl.dry.run"`
 	PrincipalGroups           string   `key:"barnabas.acl.principal.groups"` // dynamic
+	AuditTopic                string   `key:"barnabas.audit.topic"`
 	ProtectedTopics           []string // see the function ProtectedTopics
 	// BrokersProveSecret is true if barnabas.cluster.secret is required and the inter-broker listener is PLAINTEXT. The other
 	// protocols authenticate brokers themselves.

@@ -1,6 +1,11 @@
 package config
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/internal/base/localuser"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
+)
 
 const (
 	// localListeners is the default of listeners on a single node.
@@ -19,4 +24,24 @@ var networkKeys = []string{"listeners", "advertised.listeners", "host.name", "ad
 func (c *Config) IsLocalByDefault() bool {
 	isWritten := func(key string) bool { return c.static[key].Value != "" }
 	return !c.source.isInImage() && !slices.ContainsFunc(networkKeys, isWritten)
+}
+
+// OnlyUser returns the user whom the node serves besides root, or 0 if it serves all users of its machine. A node that has a file, or
+// that root runs, is a service of the machine, as that of the package is. Any other local node belongs to the person who has started it.
+func (c *Config) OnlyUser() (uid int) {
+	if c.source.File != "" || !c.IsLocalByDefault() {
+		return 0
+	}
+	if uid = c.source.Geteuid(); uid <= 0 || !platform.TellsPeerUser() {
+		return 0
+	}
+	return uid
+}
+
+// LocalSummary says whom a node that is local by default serves, and how it serves others.
+func (c *Config) LocalSummary() string {
+	if c.OnlyUser() != 0 {
+		return "this node serves only this machine, and there only its own user and root. " + localuser.Advice + " " + OpenPortAdvice
+	}
+	return "this node serves only this machine. " + OpenPortAdvice
 }

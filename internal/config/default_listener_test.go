@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 func TestOnlyASettingOrTheImageOpensThePort(t *testing.T) {
@@ -52,6 +54,35 @@ func TestPackageKnowsTheNetworkKeys(t *testing.T) {
 	for _, key := range networkKeys {
 		if !regexp.MustCompile("^(" + pattern + ")$").MatchString(key) {
 			t.Errorf("postinstall.sh does not know %s", key)
+		}
+	}
+}
+
+func TestOnlyAStartWithoutAFileBelongsToItsUser(t *testing.T) {
+	for _, tt := range []struct {
+		o       Options
+		uid     int
+		belongs bool
+	}{
+		{Options{}, 1000, true},
+		{Options{Overrides: []string{"log.retention.hours=1"}}, 1000, true},
+		{Options{}, 0, false},
+		{Options{}, -1, false}, // Windows
+		{Options{File: "../../deploy/systemd/server.properties"}, 1000, false},
+		{Options{Environ: []string{"BARNABAS_CONTAINER=true"}}, 1000, false},
+		{Options{Overrides: []string{"listeners=PLAINTEXT://localhost:9092"}}, 1000, false},
+	} {
+		tt.o.DefaultDataDir, tt.o.Geteuid = t.TempDir(), func() int { return tt.uid }
+		c, err := Load(tt.o)
+		if err != nil {
+			t.Fatalf("%+v: %v", tt.o, err)
+		}
+		want := 0
+		if tt.belongs && platform.TellsPeerUser() {
+			want = tt.uid
+		}
+		if got := c.OnlyUser(); got != want || strings.Contains(c.LocalSummary(), "own user") != (want != 0) {
+			t.Errorf("%+v, run by %d: only the user %d, want %d; %s", tt.o, tt.uid, got, want, c.LocalSummary())
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/base/localuser"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -133,6 +134,7 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	if err != nil {
 		return nil, fmt.Errorf("open controller listener %s: %w", listener.Name, err)
 	}
+	socket = localuser.Only(c.OnlyUser(), socket, n.logger, nil)
 	if out.security != nil {
 		out.security.Start()
 	}
@@ -206,7 +208,8 @@ func (n *Node) auditToFile(ctx context.Context, c config.Audit, authorizer acl.A
 			n.logger.Error("cannot open barnabas.audit.log.file", "err", err)
 		}
 		if file != nil {
-			to := audit.New(audit.Options{DeletesOldest: c.MaxBytes > 0, Sinks: []audit.Sink{file}, FailClosed: c.FailClosed, Node: n.NodeID(), Logger: n.logger})
+			to := audit.New(audit.Options{DeletesOldest: c.MaxBytes > 0, Sinks: []audit.Sink{file}, FailClosed: c.FailClosed, Node: n.NodeID(), Logger: n.logger,
+				NameKey: audit.OpenNameKey(c.LogFile, n.logger)})
 			to.RecordStart(audit.EarlierRuns{AreNone: n.isNew})
 			n.recordStartChanges(to)
 			stop := n.cluster.network.Audit(to)

@@ -27,7 +27,7 @@ func (n *Node) auditDirs() (online []string) {
 func (n *Node) newEarlyAudit(c config.Audit) *audit.Log {
 	opts := audit.Options{DeletesOldest: c.DeletesOldest(), FailClosed: c.FailClosed, Node: n.NodeID(), Logger: n.logger}
 	if n.defaultAudit != nil {
-		opts.Default = n.defaultAudit
+		opts.Default, opts.NameKey = n.defaultAudit, n.defaultAudit.NameKey
 	}
 	return audit.New(opts)
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -51,4 +52,31 @@ func canonicalHostName(ctx context.Context, r resolver, name string) string {
 		}
 	}
 	return name
+}
+
+// loopbackTimeout is shorter than resolveTimeout, because only the machine itself gives its name a loopback address.
+const loopbackTimeout = time.Second
+
+// hostLoopbacks returns the further addresses of a node that is local by default. Debian gives the host's name the address 127.0.1.1.
+// A client on the same machine that uses this name would be refused if the node listened only on localhost.
+func (n *Node) hostLoopbacks(ctx context.Context) []netip.Addr {
+	name, err := os.Hostname()
+	if err != nil || !n.opts.Config.IsLocalByDefault() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, loopbackTimeout)
+	defer cancel()
+	return otherLoopbacks(ctx, env.ResolverOf(n.opts.Env.Network), name)
+}
+
+// otherLoopbacks returns the loopback addresses of a name, except those of localhost.
+func otherLoopbacks(ctx context.Context, r resolver, name string) (found []netip.Addr) {
+	addresses, _ := r.LookupHost(ctx, name) // no client can use a name that does not resolve
+	for _, text := range addresses {
+		a, _ := netip.ParseAddr(text)
+		if a = a.Unmap(); a.Is4() && a.IsLoopback() && a.String() != "127.0.0.1" && !slices.Contains(found, a) {
+			found = append(found, a)
+		}
+	}
+	return found
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 )
 
@@ -42,6 +43,17 @@ func TestFullName(t *testing.T) {
 	} {
 		if got := canonicalHostName(t.Context(), r, name); got != want {
 			t.Errorf("%s is %s, want %s", name, got, want)
+		}
+	}
+}
+
+func TestOnlyLoopbackAddressesOfTheHostNameAreBound(t *testing.T) {
+	r := fakeResolver{hosts: map[string][]string{
+		"debian": {"127.0.1.1", "127.0.1.1", "10.0.0.1"}, "fedora": {"127.0.0.1", "::1"}, "server": {"10.0.0.1", "fe80::1%eth0"},
+	}}
+	for name, want := range map[string]string{"debian": "[127.0.1.1]", "fedora": "[]", "server": "[]", "unknown": "[]"} {
+		if got := fmt.Sprint(otherLoopbacks(t.Context(), r, name)); got != want {
+			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
 }

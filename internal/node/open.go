@@ -279,6 +279,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	n.broker, err = broker.Open(ctx, broker.Options{
 		NodeID:             n.logs.NodeID(),
 		HostName:           host,
+		HostLoopbacks:      n.hostLoopbacks(ctx),
 		Config:             n.holds.config,
 		Logs:               n.logs,
 		Store:              n.store,

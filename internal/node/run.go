@@ -58,7 +58,7 @@ func Run(ctx context.Context, o Options) error {
 		logger.Info(line) //nolint:sloglint // The startup summary is prose for the operator.
 	}
 	if c.IsLocalByDefault() {
-		logger.Info("this node serves only this machine. " + config.OpenPortAdvice) //nolint:sloglint // The startup summary is prose for the operator.
+		logger.Info(c.LocalSummary()) //nolint:sloglint // The startup summary is prose for the operator.
 	}
 	if err := notifySystemd("READY=1"); err != nil {
 		logger.Warn("cannot notify systemd that the broker is ready", "err", err)

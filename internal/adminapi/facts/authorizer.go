@@ -10,7 +10,7 @@ import (
 // NewAuthorizer converts the options of an authorizer.
 func NewAuthorizer(o acl.Options) *Authorizer {
 	a := &Authorizer{Groups: map[string][]string{}, AllowEveryone: o.AllowEveryoneIfNoACLFound, DryRun: o.DryRun,
-		ProtectedTopics: o.ProtectedTopics, BrokersProveSecret: o.BrokersProveSecret}
+		ProtectedTopics: o.ProtectedTopics, AuditTopic: o.AuditTopic, BrokersProveSecret: o.BrokersProveSecret}
 	for _, user := range o.SuperUsers {
 		a.SuperUsers = append(a.SuperUsers, user.String())
 	}
@@ -29,7 +29,7 @@ func NewAuthorizer(o acl.Options) *Authorizer {
 // Options is the reverse of [NewAuthorizer].
 func (a *Authorizer) Options() acl.Options {
 	o := acl.Options{Groups: map[auth.Principal][]auth.Principal{}, AllowEveryoneIfNoACLFound: a.AllowEveryone, DryRun: a.DryRun,
-		ProtectedTopics: a.ProtectedTopics, BrokersProveSecret: a.BrokersProveSecret}
+		ProtectedTopics: a.ProtectedTopics, AuditTopic: a.AuditTopic, BrokersProveSecret: a.BrokersProveSecret}
 	for _, user := range a.SuperUsers {
 		o.SuperUsers = append(o.SuperUsers, auth.ParsePrincipal(user))
 	}

@@ -68,6 +68,7 @@ type Authorizer struct {
 	AllowEveryone      bool                `json:"allowEveryoneIfNoACLFound"`
 	DryRun             bool                `json:"dryRun"`
 	ProtectedTopics    []string            `json:"protectedTopics"`
+	AuditTopic         string              `json:"auditTopic,omitempty"`
 	BrokersProveSecret bool                `json:"brokersProveSecret"`
 }
 

@@ -69,7 +69,7 @@ func Examine(ctx context.Context, o Options) *Report {
 		}
 	}
 	if x.c.IsLocalByDefault() {
-		x.add("listener", OK, "", "this node serves only this machine. %s", config.OpenPortAdvice)
+		x.add("listener", OK, "", "%s", x.c.LocalSummary())
 	}
 	x.checkControllers(ctx)
 	x.checkZooKeeper(ctx)

@@ -27,6 +27,7 @@ func startCommand(s cli.Streams, version string) *cobra.Command {
 		Use: "start [server.properties]", Short: "start a broker; this is also what barnabas without a command does",
 		Long: `
 Without a file the broker listens on port 9092, where only this machine can connect; set listeners to let others in.
+On Linux it then serves only its own user and root, unless root runs it.
 It stores its data in /var/lib/barnabas (root) or ~/.local/share/barnabas.
 A server.properties of Apache Kafka works as it is. docs/reference/config.md lists all keys.
 Data directories of Apache Kafka in KRaft mode are converted only with --import; the exit code is 78 without it.`,

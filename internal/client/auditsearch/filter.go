@@ -153,6 +153,12 @@ func (f *Filter) mayMatchAccesses() bool {
 // listener, and the changes that tools make there.
 func (f *Filter) mayMatchControllers() bool { return f.Kind != audit.Access }
 
+// mayMatchHiddenNames reports whether the filter asks for the failed logins of a name.
+func (f *Filter) mayMatchHiddenNames() bool {
+	isUser := strings.HasPrefix(f.Principal, "User:") || (f.Principal != "" && !strings.Contains(f.Principal, ":"))
+	return isUser && cmp.Or(f.Kind, audit.Authentication) == audit.Authentication && cmp.Or(f.Outcome, audit.Failed) == audit.Failed
+}
+
 // mayMatchSpans reports whether the first entry of an [audit.Span] can match.
 func (f *Filter) mayMatchSpans() bool {
 	mayMatchLogins := cmp.Or(f.Kind, audit.Authentication) == audit.Authentication && f.Topic+f.API+f.Operation == "" &&
@@ -187,7 +193,11 @@ func (f *Filter) texts() (all [][][]byte) {
 		return string(quoted[1 : len(quoted)-1])
 	}
 	if f.Principal != "" {
-		add(escaped(strings.TrimPrefix(f.Principal, "User:")))
+		choices := []string{escaped(strings.TrimPrefix(f.Principal, "User:"))}
+		if f.mayMatchHiddenNames() { // for noteHiddenName
+			choices = append(choices, audit.HiddenNameText)
+		}
+		add(choices...)
 	}
 	for _, text := range []string{f.Token, f.Peer} {
 		if text != "" {

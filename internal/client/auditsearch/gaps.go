@@ -35,6 +35,7 @@ func (g Gap) String() string {
 type evidence struct {
 	oldest      *adminapi.AuditOldest
 	missing     []Gap
+	uncompared  Gap                   // spans the failed logins whose hidden names could not be compared; zero if there are none
 	upgraded    time.Time             // the last start after a run that has recorded no spans
 	lacksSpans  bool                  // an access before the period has no span, and no start has followed it
 	left        map[int32][]time.Time // when brokers have stopped or were removed, from the start of the period on
@@ -70,6 +71,21 @@ func (v *evidence) note(f *Filter, e *Entry) {
 		for _, c := range e.Changes {
 			v.noteChange(f, e.Time, c)
 		}
+	}
+}
+
+// noteHiddenName notes a failed login that may be one of the filter's principal, because the key of its hidden name is missing. compared
+// is [adminapi.AuditPage.HiddenPrefix].
+func (v *evidence) noteHiddenName(f Filter, e *Entry, compared string) {
+	if !f.mayMatchHiddenNames() || !audit.IsHiddenName(e.Tried) || (compared != "" && strings.HasPrefix(e.Tried, compared)) {
+		return
+	}
+	f.Principal = ""
+	if f.isInPeriod(&e.Event) && f.matches(&e.Event) {
+		g, first, end := v.uncompared, cmp.Or(e.Since, e.Time), e.Time.Add(time.Millisecond)
+		times := []time.Time{first, end, cmp.Or(g.From, first), cmp.Or(g.To, end)}
+		v.uncompared = Gap{From: slices.MinFunc(times, time.Time.Compare), To: slices.MaxFunc(times, time.Time.Compare),
+			Reason: "failed logins have hidden names, and their key is not beside the log"}
 	}
 }
 
@@ -158,6 +174,9 @@ func (s *Search) gapsOfLog(r *reader, left, removed []time.Time) []Gap {
 		return []Gap{{Reason: r.err.Error()}}
 	}
 	gaps := r.missing
+	if r.uncompared.Reason != "" {
+		gaps = append(gaps, r.uncompared)
+	}
 	switch {
 	case r.oldest == nil:
 		return append(gaps, Gap{Reason: "its log has no entries"})

@@ -203,6 +203,9 @@ func (r *reader) scan(ctx context.Context, req adminapi.AuditScan, visit func(*E
 			if page.IsUnchained {
 				e.Seq = 0 // `audit verify` does not read these files, so their lines must not pass for entries of the chain
 			}
+			if isMain {
+				r.noteHiddenName(r.search.Filter, e, page.HiddenPrefix)
+			}
 			visit(e)
 		}
 		r.bytesLeft.Store(max(0, r.bytesLeft.Load()-page.ScannedBytes)) // the log may have grown since the estimate

@@ -78,6 +78,21 @@ func Ask(ctx context.Context, network env.Network, address string) (Result, erro
 	return r, err
 }
 
+// RejectsUser reports whether the address is that of a local broker that serves only another user of this machine.
+func RejectsUser(ctx context.Context, network env.Network, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c, err := env.Dial(ctx, network, address)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	deadline, _ := ctx.Deadline()
+	c.SetDeadline(deadline)
+	var versions kmsg.ApiVersionsResponse
+	return roundTrip(c, c, kmsg.NewPtrApiVersionsRequest(), &versions) == nil && versions.ErrorCode == kerr.ClusterAuthorizationFailed.Code
+}
+
 // timeout limits one attempt, because a server for another protocol may never respond.
 const timeout = 3 * time.Second
 
@@ -127,6 +142,10 @@ func (r *Result) askVersionsAndMechanisms(c net.Conn) error {
 	var versions kmsg.ApiVersionsResponse
 	if err := roundTrip(c, in, kmsg.NewPtrApiVersionsRequest(), &versions); err != nil {
 		return err
+	}
+	if versions.ErrorCode == kerr.ClusterAuthorizationFailed.Code { // see RejectsUser
+		r.Kafka = true
+		return nil
 	}
 	if versions.ErrorCode != 0 {
 		return errors.New("no response to ApiVersions")

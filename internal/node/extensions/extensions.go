@@ -30,7 +30,7 @@ func (All) NewHTTPListeners(opts *node.Options) node.HTTPListeners { return &htt
 func (All) OpenAdminPort(ctx context.Context, opts *node.Options) (node.AdminPort, error) {
 	c := opts.Config.Broker()
 	port, err := monitor.Listen(ctx, monitor.Options{Address: c.AdminListener, Version: opts.Version, Logger: opts.Logger, NoDebug: !c.AdminDebug,
-		ProbesOnly: c.AdminProbesOnly, Hosts: c.HTTPHosts})
+		ProbesOnly: c.AdminProbesOnly, Hosts: c.HTTPHosts, OnlyUser: opts.Config.OnlyUser()})
 	if err != nil {
 		return nil, err
 	}

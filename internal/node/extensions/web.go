@@ -213,7 +213,7 @@ func (w *httpListeners) listen(ctx context.Context, l config.Listener, h http.Ha
 	l.Port = cmp.Or(l.Port, w.opts.Ports[l.Name])
 	passwords, tokens := w.broker.Parts().Security.HTTPLogins(l)
 	o := web.Options{Context: w.broker.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: tokens,
-		Anonymous: w.broker.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
+		Anonymous: w.broker.Config().HTTPAnonymous(l.Name), OnlyUser: w.opts.Config.OnlyUser(), Handler: h, Site: site}
 	s, err := web.Listen(ctx, o)
 	switch {
 	case err == nil:

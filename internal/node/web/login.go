@@ -278,7 +278,7 @@ func (s *Server) recordFailedLogin(c *connection, mechanism string, reason error
 	x.Sockets.Metrics.FailedAuthentications.Add(1)
 	if x.Audit.Enabled() {
 		e := s.loginAuditEvent(c, mechanism, audit.Failed)
-		e.Reason, e.Tried = reason.Error(), auth.TriedUser(reason)
+		e.SetFailure(reason)
 		x.Audit.RecordAsync(e)
 	}
 	x.LimitedLogger(limit.NetworkOf(c.address).String(), s.Name()).Info("failed authentication",

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/localuser"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
@@ -41,7 +42,7 @@ const (
 // MaxFiles is the largest number of file descriptors that the connections of one listener take.
 const MaxFiles = 2 * maxConnections
 
-// Options of a Server. All but Passwords, Tokens and Site are required.
+// Options of a Server. All but Passwords, Tokens, OnlyUser and Site are required.
 type Options struct {
 	Context   *request.Context    // for each [request.Caller]: HTTP requests are authorized, audited and throttled like Kafka's
 	Listener  config.Listener     // HTTP or HTTPS
@@ -49,6 +50,7 @@ type Options struct {
 	Passwords *security.Passwords // nil if no client can log in with a password
 	Tokens    *security.Bearer    // nil if no client can log in with an access token
 	Anonymous bool                // clients need not log in
+	OnlyUser  int                 // the local user who is served besides root; 0 serves all
 	Handler   http.Handler        // serves authenticated requests; see CallerOf
 	Site      *Site               // for people with browsers; nil for programs
 }
@@ -78,7 +80,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{opts: opts, listener: l}
+	s := &Server{opts: opts, listener: localuser.Only(opts.OnlyUser, l, opts.Context.Logger, localuser.RespondHTTP)}
 	rand.Read(s.digestKey[:])
 	s.open.Max, s.requests.Max, s.logins.Max = maxConnections, maxRequests, maxRequests
 	serve := s.serve

@@ -10,8 +10,10 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"os"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/localuser"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -175,6 +177,8 @@ func (e *Env) reasonAndAdvice(err error) (why, do string) {
 	switch {
 	case isFailureWithCause(err):
 		return err.Error(), ""
+	case errors.Is(err, kerr.ClusterAuthorizationFailed) && e.isRejectedAsOtherUser():
+		return localuser.Rule, localuser.Advice
 	case errors.As(err, &code):
 		return describeErrorCode(code) + " (" + code.Message + ")", AdviceForCode(code)
 	case errors.Is(err, records.ErrHeldBack):
@@ -203,6 +207,20 @@ func (e *Env) reasonAndAdvice(err error) (why, do string) {
 		return network.Error(), elsewhere
 	}
 	return err.Error(), ""
+}
+
+// isRejectedAsOtherUser distinguishes the rejection by another user's local broker from a denial by an ACL, which has the same code. It asks
+// only a broker on this machine, so that other denials cost no round trip.
+func (e *Env) isRejectedAsOtherUser() bool {
+	c, err := e.ClientConfig()
+	servers := e.Addresses()
+	if err != nil || len(servers) == 0 || c.Dial != nil || c.Protocol.TLS() || c.Protocol.SASL() {
+		return false
+	}
+	host, _, _ := net.SplitHostPort(servers[0])
+	own, _ := os.Hostname()
+	isLocal := host == "localhost" || host == own || net.ParseIP(host).IsLoopback()
+	return isLocal && probe.RejectsUser(e.Ctx, e.Network, servers[0])
 }
 
 // probeProtocolMismatch probes which security protocol the broker expects. If the client used a different one, it returns advice

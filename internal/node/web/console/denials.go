@@ -201,7 +201,8 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 		return err
 	}
 	knowsGroups := p.MemberOf != ""
-	options := acl.Options{ProtectedTopics: v.who.Context.Config().Broker().Authorization.ProtectedTopics}
+	settings := &v.who.Context.Config().Broker().Authorization
+	options := acl.Options{ProtectedTopics: settings.ProtectedTopics, AuditTopic: settings.AuditTopic}
 	if own := v.who.Context.ACLs; own != nil && v.who.MayQuietly(acl.Alter, acl.Cluster()) {
 		options = own.Options()
 		options.Groups = own.Groups()

@@ -183,7 +183,7 @@ func (h *Handler) servePublic(w http.ResponseWriter, r *http.Request, status int
 			next, problem = h.pageBehind(r), "your session has ended, and nothing was changed: log in, and send the form again"
 		}
 	}
-	h.render(w, r, status, "login", "Log in", "", map[string]any{"Problem": toSentence(problem), "Next": next, "User": r.PostFormValue("user"),
+	h.render(w, r, status, "login", "Log in", "", map[string]any{"Problem": toSentence(problem), "Next": next,
 		"Provider": h.provider, "Passwords": web.TakesPasswords(r) || !h.provider})
 }
 

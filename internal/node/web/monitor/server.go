@@ -17,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
+	"github.com/barnabas-broker/barnabas/internal/base/localuser"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 )
 
@@ -38,6 +39,8 @@ type Options struct {
 	ProbesOnly bool
 	// Hosts are more names under which metrics and probes are served.
 	Hosts []string
+	// OnlyUser is the local user who is served besides root; 0 serves all.
+	OnlyUser int
 }
 
 // Server is an open administration port. Before SetBroker the process counts as alive, but not as ready.
@@ -62,6 +65,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("administration port: %w", err)
 	}
+	listener = localuser.Only(opts.OnlyUser, listener, logger, localuser.RespondHTTP)
 	s := &Server{listener: listener, opts: opts, host: host, slots: make(chan struct{}, maxRequests)}
 	s.server = &http.Server{
 		Handler:           s.guard(s.routes()),
