@@ -53,7 +53,8 @@ func (v *pageRequest) settings(of configResource, all bool) (rows []settingRow, 
 	}
 	for _, r := range resources {
 		for _, c := range r.Configs {
-			row := settingRow{Name: c.Name, Value: text(c.Value), Source: sources[ops.OriginOf(&c)], Changed: c.Source == of.own, Fixed: c.ReadOnly, Secret: c.IsSensitive}
+			row := settingRow{Name: c.Name, Value: text(c.Value), Source: sources[ops.OriginOf(&c)], Changed: c.Source == of.own,
+				Fixed: c.ReadOnly, Secret: c.IsSensitive}
 			if c.IsSensitive {
 				row.Value = "(secret)"
 			}
