@@ -78,6 +78,7 @@ var kinds = []kind{
 	{name: "access-use", pattern: ".barnabas-access-use"},
 	{name: "audit", pattern: "audit.jsonl", place: newestEnd},
 	{name: "audit-end", pattern: ".barnabas-audit-end"},
+	{name: "audit-names", pattern: ".audit.jsonl.names"},
 	{name: "salts", pattern: "__cluster_metadata-1/scram-salts"},
 	{name: "identity", pattern: "meta.properties", mayStop: true},
 	{name: "raft-state", pattern: "__cluster_metadata-1/meta.[01]"},
