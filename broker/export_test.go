@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
@@ -117,9 +116,6 @@ func (b *Broker) ForgetFetchedNames() { b.fetches.Testing().ForgetNames() }
 
 // CheckBrokersAreKnown is checkBrokersAreKnown, which a start calls.
 func (b *Broker) CheckBrokersAreKnown() error { return b.checkBrokersAreKnown() }
-
-// MeasureTenants measures the stored bytes of tenants now.
-func (b *Broker) MeasureTenants(ctx context.Context) { b.tenants.Measure(ctx) }
 
 // DelegationTokens returns what the broker's handlers know about delegation tokens.
 func (b *Broker) DelegationTokens() *security.Tokens { return b.security.Tokens() }

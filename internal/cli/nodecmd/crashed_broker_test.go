@@ -13,8 +13,8 @@ func TestDedicatedControllerFencesACrashedBrokerAtOnce(t *testing.T) {
 	t.Parallel()
 	voters := []string{peers.HoldAddress(t)}
 	newNode := func(id int, roles string, more ...string) *watched {
-		settings := append(more, testSecret, "broker.session.timeout.ms=3600000")
-		return newWatched(t, testkit.QuorumNode(id, roles, voters, settings...)...)
+		more = append(more, testSecret, "broker.session.timeout.ms=3600000")
+		return newWatched(t, testkit.QuorumNode(id, roles, voters, more...)...)
 	}
 	controller, witness := newNode(1, "controller"), newNode(2, "broker")
 	crashing := newNode(3, "broker", "controlled.shutdown.enable=false", "listeners=PLAINTEXT://"+peers.HoldAddress(t))
