@@ -17,13 +17,13 @@ type defaultsCluster struct {
 
 var allBrokers = metadata.ConfigResource{Type: metadata.BrokerResource}
 
-func newDefaultsCluster(t *testing.T, brokers int32, configs ...metadata.ConfigEntry) *defaultsCluster {
+func newDefaultsCluster(t *testing.T, brokers int32) *defaultsCluster {
 	d := &defaultsCluster{t: t, image: metadata.EmptyImage(),
 		c: New(Options{ChoosesReplicas: true, ChoosesMinISR: true, KeepsDeletedTopics: true, UndeleteWindow: 1 << 50, LocalBroker: -1})}
 	for id := range brokers {
 		d.register(id, 0)
 	}
-	records, _ := d.c.CreateTopics(d.image, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: -1, Configs: configs}}})
+	records, _ := d.c.CreateTopics(d.image, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: -1}}})
 	d.apply(records...)
 	return d
 }
