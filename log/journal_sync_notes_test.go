@@ -110,6 +110,23 @@ func TestStartTakesTheEpochOfABatchFromTheJournal(t *testing.T) {
 	}
 }
 
+// As the leader, a log that lacked the epoch of its damaged batches would make its followers truncate their good copies.
+func TestStartTakesTheEpochOfLostBatchesFromTheJournal(t *testing.T) {
+	fsys := newFaultyFS()
+	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.BootID, o.NodeID, o.NoBackground = "1", 1, true })
+	mustAppend(t, logs[0], testBatch(t, 1, journalMaxTailSize, 1))
+	logs[0].WaitDurable(1, func(err error) { noError(t, err) })
+	want := logs[0].LatestEpoch()
+	kill(m)
+	fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func([]byte) []byte { return nil })
+	noError(t, removeIfExists(fsys, "/d/t-0/leader-epoch-checkpoint"))
+	l := testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, "2" }).Get(logs[0].partition)
+	if got := l.LatestEpoch(); got != want {
+		t.Errorf("the log ends in epoch %d, want %d", got, want)
+	}
+	wantHoles(t, l, 1, OffsetRange{0, 1})
+}
+
 func TestStartOnAFullDiskForgetsNoSyncAndCanDeleteALog(t *testing.T) {
 	for _, deletes := range []bool{false, true} {
 		fsys := newFaultyFS()

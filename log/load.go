@@ -381,6 +381,7 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 			return err
 		}
 	}
+	r.addEpochsOfHoles()
 	r.epochs.TruncateFromEnd(end)
 	r.epochs.TruncateFromStart(start)
 	l.epochs.Store(r.epochs)

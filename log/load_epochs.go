@@ -68,6 +68,16 @@ func (r *logLoad) rebuildEpochs() error {
 	return nil
 }
 
+// addEpochsOfHoles takes the leader epochs of damaged batches from the sync notes. Their file is written lazily, and their headers are
+// lost. As the leader, a log without them would make its followers truncate their good copies.
+func (r *logLoad) addEpochsOfHoles() {
+	for _, note := range r.syncNotes {
+		if r.log.damageErrorIn(note.epoch.StartOffset, note.offset) != nil {
+			r.epochs.ReplaceRange([]EpochEntry{*note.epoch}, note.offset)
+		}
+	}
+}
+
 // knownEpochOf returns the leader epoch of a batch. The journal overrules the header, because only its epochs are covered by a checksum.
 func (r *logLoad) knownEpochOf(h *batchHeader) int32 {
 	if epoch, ok := r.journaledEpochOf(h); ok {
