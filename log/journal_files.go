@@ -357,13 +357,16 @@ func (f *journalFile) closeHandles() {
 
 // unloadedLogError returns the load error of a log that could not be loaded and may be in the given set, or nil if there is no such
 // log. A journal file with records of such a log must be kept, because the next startup may be able to load the log and will
-// need them.
+// need them. A damaged journal may have had records of any log, and the next start has to find that damage again.
 func (d *dataDir) unloadedLogError(named map[journalKey]bool) error {
 	d.manager.mu.RLock()
 	defer d.manager.mu.RUnlock()
 	for tp, failure := range d.manager.broken {
 		if failure.Dir != d.path || failure.log == nil {
 			continue
+		}
+		if d.journal.mayLackRecords {
+			return failure
 		}
 		for key := range named { // compare only partition numbers, because the log's topic id may be unreadable
 			if key.partition == tp.Partition {

@@ -228,6 +228,24 @@ func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
 	}
 }
 
+func TestLostFileOfTheJournalIsRememberedForALogThatCannotBeLoaded(t *testing.T) {
+	disk := crashfs.New(crashfs.PerDirectory)
+	m, logs := openPartitions(t, disk, 1, func(o *ManagerOptions) { o.NoBackground = true })
+	appendDurably(t, logs[0])
+	kill(m)
+	cut, obstacle := disk.Synced(), "/d/t-0/"+segmentName(0, indexSuffix)
+	noError(t, cut.Remove("/d/"+JournalDirName+"/1"), cut.MkdirAll(obstacle, 0o755))
+	if m, _ = openPartitions(t, cut, 0, func(o *ManagerOptions) { o.NoBackground = true }); len(m.Broken()) != 1 {
+		t.Fatalf("broken logs: %v", m.Broken())
+	}
+	kill(m)
+	cut = cut.Synced()
+	noError(t, cut.RemoveAll(obstacle))
+	if !reopen(t, cut).Get(logs[0].partition).IsEndUnknown() {
+		t.Error("the log counts as complete")
+	}
+}
+
 // The segment has lost its last batches, and its last page cannot be read. The journal has all of them.
 func TestJournalRestoresBatchesInAnUnreadablePage(t *testing.T) {
 	disk := crashfs.New(crashfs.PerDirectory)
