@@ -140,9 +140,18 @@ func (m *machine) loseFileOfJournal() {
 	var wounds []wound
 	for _, tp := range m.site.partitions() {
 		lost := wound{m, tp, log.OffsetRange{From: m.syncedEndOf(tp)}}
+		if !m.site.image().Partition(tp).HasReplica(m.id) {
+			continue
+		}
 		for _, other := range m.site.brokers {
-			if l := other.logOf(tp); l != nil && m.logOf(tp) != nil {
+			if l := other.logOf(tp); l != nil {
 				lost.To = max(lost.To, l.HighWatermark())
+			}
+		}
+		// After a start, a high watermark can be below records whose other copies are damaged already.
+		for _, earlier := range m.site.world.wounds {
+			if earlier.partition == tp && earlier.machine != m {
+				lost.To = max(lost.To, earlier.To)
 			}
 		}
 		if lost.From >= lost.To {
