@@ -56,9 +56,13 @@ func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
 
 	// With all permissions, each method has a handler. Only the console's is still denied.
 	names := map[acl.ResourceType]string{acl.ClusterResource: acl.Cluster().Name, acl.TopicResource: "*", acl.GroupResource: "*"}
-	for kind, name := range names {
-		fixture.AllowAnonymous(t, store, kind, name, acl.All)
+	allowAll := func(b *brokertest.Broker) {
+		for kind, name := range names {
+			fixture.AllowAnonymous(t, inspect.Store(b), kind, name, acl.All)
+		}
+		fixture.AllowAnonymous(t, inspect.Store(b), acl.TopicResource, acl.AuditTopic, acl.Read)
 	}
+	allowAll(b)
 	for _, m := range adminapi.Methods() {
 		resp := callMethod(t, b, m, hiddenName)
 		if isDenial(resp) != m.ConsoleOnly || protocol.ErrorCode(resp.ErrorCode) == protocol.ErrUnsupportedEndpointType {
@@ -82,9 +86,7 @@ func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
 	}
 	for permission, methods := range needing {
 		b := brokertest.Start(t, fixture.AuthorizerOption)
-		for kind, name := range names {
-			fixture.AllowAnonymous(t, inspect.Store(b), kind, name, acl.All)
-		}
+		allowAll(b)
 		denial := metadata.ACL{ResourceType: permission.Resource, ResourceName: names[permission.Resource], PatternType: acl.Literal,
 			Principal: "User:ANONYMOUS", Host: "*", Operation: permission.Operation, Permission: acl.Deny}
 		if errs, err := inspect.Store(b).CreateACLs(t.Context(), []metadata.ACL{denial}); err != nil || errs[0] != nil {
