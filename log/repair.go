@@ -159,7 +159,7 @@ func (r *replacement) release(mayMislead bool) error {
 	if !mayMislead {
 		return nil
 	}
-	if err := l.clearDamage(r.from, settled); err != nil || settled == r.to {
+	if err := l.clearIntact(OffsetRange{r.from, settled}); err != nil || settled == r.to {
 		return err
 	}
 	return ErrTxnUndecided

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 func flipFileBit(path string, pos int) error {
@@ -185,5 +186,34 @@ func TestTransactionWhoseMarkerAndIndexEntryAreLostIsNotServed(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// An index that is rebuilt without two commit markers joins three transactions to one aborted transaction.
+func TestRepairOfOneMarkerLeavesNoJoinedTransaction(t *testing.T) {
+	const epoch = repairTestEpoch + 1
+	source, r := newRepairedReplica(t, false), newRepairedReplica(t, false)
+	for _, l := range []*Log{source.Log, r.Log} {
+		l.SetConfig(configWith(func(c *Config) { c.SegmentSize = 1 << 20 }))
+	}
+	noError(t, errorOf(source.BecomeLeader(epoch)), r.BecomeFollower(epoch))
+	for i := range int32(3) {
+		mustAppend(t, source.Log, transactionalBatch(t, 0, 7, i))
+		mustEnd(t, source.Log, 7, i < 2)
+	}
+	noError(t, errorOf(r.AppendAsFollower(source.stored(), epoch)))
+	r.setHighWatermark(r.LogEndOffset())
+	r.flip(3, protocol.BatchOverhead+5)
+	r.flip(1, protocol.BatchOverhead+5)
+	r.segments.Load().active().txnIndex.Load().MarkCorrupt()
+	if _, err := r.ReadLocal(0, 1<<20, UpToLastStable, true); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("a read of the undecided transaction: %v", err)
+	}
+
+	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
+	data, err := r.ReadLocal(0, 1<<20, UpToLastStable, true)
+	data.Region.Release()
+	if err != nil || data.NextOffset != 2 || len(data.AbortedTransactions) > 0 {
+		t.Errorf("the committed transaction is read up to %d, with the aborts %v: %v", data.NextOffset, data.AbortedTransactions, err)
 	}
 }
