@@ -109,7 +109,11 @@ type storedSegment struct {
 
 // readSegments reads the files of a replica without its node.
 func (m *machine) readSegments(tp protocol.TopicPartition) (segments []*storedSegment) {
-	for _, dir := range m.site.world.dataDirs() {
+	dirs := m.site.world.dataDirs()
+	if l := m.logOf(tp); l != nil { // after a move on a full disk, the other directory may still have the old log
+		dirs = []string{l.DataDir()}
+	}
+	for _, dir := range dirs {
 		entries, _ := m.disk.ReadDir(path.Join(dir, tp.String()))
 		for _, e := range entries {
 			s := &storedSegment{file: path.Join(dir, tp.String(), e.Name()), next: math.MaxInt64}

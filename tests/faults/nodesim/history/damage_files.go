@@ -170,7 +170,7 @@ func (m *machine) loseFileOfJournal() {
 
 // syncedEndOf returns the offset up to which the segments of a replica would outlast a power cut without the journal.
 func (m *machine) syncedEndOf(tp protocol.TopicPartition) (end int64) {
-	synced := machine{site: m.site, disk: m.disk.Synced()}
+	synced := machine{site: m.site, node: m.node, disk: m.disk.Synced()}
 	for _, s := range synced.readSegments(tp) {
 		if n := len(s.batches); n > 0 {
 			end = s.batches[n-1].NextOffset()
