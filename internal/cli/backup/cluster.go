@@ -9,7 +9,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -70,8 +69,6 @@ type Cluster struct {
 	Registry func() (*sr.Client, error)
 	// ShowProgress, if not nil, gets a text about the records that have been read or written so far, from any goroutine.
 	ShowProgress func(format string, args ...any)
-
-	shareTurns sync.Map // a *sync.Mutex for each share group; see setStartOffsets
 }
 
 // noteProgress is called for each record, with its number in the topic.

@@ -178,13 +178,16 @@ func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Off
 	return int(committed.Load()), errors.Join(errs...)
 }
 
+// shareTurns has a *sync.Mutex for each name of a share group; see Cluster.setStartOffsets.
+var shareTurns sync.Map
+
 // setStartOffsets sets the start offsets of a share group in one topic.
 //
 // A coordinator rejects a change of a share group while another one is under way, so the topics of a group take turns. The first change in a
 // cluster creates the topic for the states of share groups, and fails until that has leaders. So errors that can pass are retried.
 func (c *Cluster) setStartOffsets(ctx context.Context, group, topic string, byPartition map[int32]kadm.Offset) error {
 	const retryPause = 100 * time.Millisecond
-	turn, _ := c.shareTurns.LoadOrStore(group, new(sync.Mutex))
+	turn, _ := shareTurns.LoadOrStore(group, new(sync.Mutex))
 	turn.(*sync.Mutex).Lock()
 	defer turn.(*sync.Mutex).Unlock()
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
