@@ -33,7 +33,7 @@ func (b *partitionChange) electAfterReports() int32 {
 		switch {
 		case !hasReported && isAwaited:
 			return metadata.NoLeader
-		case hasReported && (best.broker == metadata.NoLeader || l.End.Compare(best.end) > 0):
+		case hasReported && (best.broker == metadata.NoLeader || compareEnds(&l.End, &best.end) > 0):
 			best = lastKnownReplica{broker: id, end: l.End}
 		}
 	}

@@ -36,6 +36,11 @@ func TestLastReplicaWithUnknownEndWaitsForAllReports(t *testing.T) {
 			w.comeBack(2, unsyncedLog(38))
 			w.comeBack(3, unsyncedLog(9))
 		}, 1},
+		{"an empty log has a later epoch", func(w *crashWorld) {
+			w.comeBack(1, unknown(30))
+			w.comeBack(2, unsyncedLog(38))
+			w.comeBack(3, &metadata.ReplicaLog{End: metadata.LogEnd{LeaderEpoch: 1}})
+		}, 2},
 		{"it starts again, and the controller changes", func(w *crashWorld) {
 			w.comeBack(1, unknown(30))
 			w.comeBack(1, w.syncedLog(1, 30))
