@@ -312,7 +312,9 @@ func (m *Manager) makeCleaner() error {
 		o.Logger = m.opts.Logger
 	}
 	o.FS, o.Now, o.OnDirFailure = m.opts.FS, m.opts.Now, m.FailDir
-	o.OnIdle = m.RunCheckpoint // until then, a start after a crash would not miss a segment of the last log; see segment_inventory.go
+	// A pass takes its log's segments out of the checkpoint; see segment_inventory.go. If they came back only with the periodic one, a start
+	// after a crash could take a lost segment for a gap.
+	o.OnIdle = m.RunCheckpoint
 	o.ExpiryTime = m.opts.ExpiryTime
 	c, err := NewCleaner(o)
 	if err != nil {
