@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -151,49 +150,52 @@ func (c *Cluster) holdAtUnreadRecords(ctx context.Context, topic string, bases [
 	return slices.Compact(groups), nil
 }
 
-// commitOffsets commits offsets, and returns for how many groups it has done so.
-func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Offset) (groups int, err error) {
+// setOffsets sets the offsets of groups in some topics, and returns by topic for how many groups it has done so.
+//
+// A group gets its offsets in all these topics at once. A coordinator takes the requests of a connection one after another, and each
+// waits for its replicas. It also rejects a change of a share group while another one is under way.
+func (c *Cluster) setOffsets(ctx context.Context, byTopic map[string][]Offset) (groups map[string]int, _ error) {
 	byGroup, isShare := map[string]kadm.Offsets{}, map[string]bool{}
-	for _, o := range offsets {
-		all := byGroup[o.Group]
-		all.Add(kadm.Offset{Topic: topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1, Metadata: o.Metadata})
-		byGroup[o.Group], isShare[o.Group] = all, o.IsShare
+	for topic, offsets := range byTopic {
+		for _, o := range offsets {
+			all := byGroup[o.Group]
+			all.Add(kadm.Offset{Topic: topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1, Metadata: o.Metadata})
+			byGroup[o.Group], isShare[o.Group] = all, o.IsShare
+		}
 	}
-	var committed atomic.Int64
-	names := groupsOf(offsets)
+	names := slices.Sorted(maps.Keys(byGroup))
 	errs := make([]error, len(names))
 	ops.Concurrently(names, func(i int, group string) error {
+		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
 		if isShare[group] {
-			errs[i] = c.setStartOffsets(ctx, group, topic, byGroup[group][topic])
+			errs[i] = c.setStartOffsets(ctx, group, byGroup[group])
 		} else {
-			limited, cancel := context.WithTimeout(ctx, c.Timeout)
-			defer cancel()
-			errs[i] = c.admin().CommitWithMetadata(limited, group, topic, byGroup[group][topic])
-		}
-		if errs[i] == nil {
-			committed.Add(1)
+			errs[i] = c.admin().CommitWithMetadata(ctx, group, byGroup[group])
 		}
 		return nil // the other groups still need their offsets
 	})
-	return int(committed.Load()), errors.Join(errs...)
+	groups = map[string]int{}
+	for i, group := range names {
+		if errs[i] != nil {
+			continue
+		}
+		for topic := range byGroup[group] {
+			groups[topic]++
+		}
+	}
+	if ctx.Err() != nil { // the groups have failed for the same reason
+		return groups, cmp.Or(errs...)
+	}
+	return groups, errors.Join(errs...)
 }
 
-// shareTurns has a *sync.Mutex for each name of a share group; see Cluster.setStartOffsets.
-var shareTurns sync.Map
-
-// setStartOffsets sets the start offsets of a share group in one topic.
-//
-// A coordinator rejects a change of a share group while another one is under way, so the topics of a group take turns. The first change in a
-// cluster creates the topic for the states of share groups, and fails until that has leaders. So errors that can pass are retried.
-func (c *Cluster) setStartOffsets(ctx context.Context, group, topic string, byPartition map[int32]kadm.Offset) error {
+// setStartOffsets sets the start offsets of a share group. The first change in a cluster creates the topic for the states of share
+// groups, and fails until that has leaders. So errors that can pass are retried.
+func (c *Cluster) setStartOffsets(ctx context.Context, group string, offsets kadm.Offsets) error {
 	const retryPause = 100 * time.Millisecond
-	turn, _ := shareTurns.LoadOrStore(group, new(sync.Mutex))
-	turn.(*sync.Mutex).Lock()
-	defer turn.(*sync.Mutex).Unlock()
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
 	for {
-		err := c.admin().SetStartOffsets(ctx, group, topic, byPartition)
+		err := c.admin().SetStartOffsets(ctx, group, offsets)
 		if !kerr.IsRetriable(err) || pace.Sleep(ctx, retryPause) != nil {
 			return err
 		}

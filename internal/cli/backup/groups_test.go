@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,11 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
+
+// commitOffsets is setOffsets for one topic.
+func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Offset) (map[string]int, error) {
+	return c.setOffsets(ctx, map[string][]Offset{topic: offsets})
+}
 
 // listingCounter is a hook that counts ListGroups requests.
 type listingCounter struct{ atomic.Int32 }
@@ -64,4 +70,53 @@ func TestGroupsWithoutCoordinatorAreALack(t *testing.T) {
 		lacks, _ := c.readOffsets(t.Context(), []*Topic{{Name: "orders"}})
 		return slices.ContainsFunc(lacks, func(l Lack) bool { return strings.Contains(l.Why, "no coordinator until the return of broker 3") })
 	})
+}
+
+// A coordinator takes the requests of a connection one after another, and each waits for its replicas. For a share group it also
+// writes the list of all the group's topics each time.
+func TestGroupGetsTheOffsetsOfSmallTopicsAtOnce(t *testing.T) {
+	t.Parallel()
+	topics := strings.Fields("a b c d e f")
+	source := startQueue(t, topics...)
+	for _, topic := range topics {
+		_, err := source.commitOffsets(t.Context(), topic, []Offset{{Group: "billing", Offset: 2}})
+		must(t, err)
+	}
+	target, toTarget := connectWithWire(t, startSmall(t))
+	// The first requests in a cluster are repeated until the coordinators have their topics.
+	create(t, target, "other", 1, nil)
+	setQueue(t, target, "other", 0)
+	plan, err := PlanRestore(t.Context(), target, save(t, source, "*"), RestoreOptions{})
+	must(t, err)
+	toTarget.reset(t)
+	done, err := plan.Execute(t.Context())
+	must(t, err)
+	for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.AlterShareGroupOffsets} {
+		if sent, _ := toTarget.count(key); sent != 1 {
+			t.Errorf("a group in %d topics takes %s %d times", len(topics), key.Name(), sent)
+		}
+	}
+	want := []Offset{{Group: "billing", Offset: 2}, {Group: "mailer", Offset: 1, IsShare: true}}
+	for i, topic := range topics {
+		if got := offsetsOf(t, target, topic); !slices.Equal(got, want) || done.Topics[i].Groups != len(want) {
+			t.Errorf("the offsets in %s are %+v, and the report is %+v", topic, got, done.Topics[i])
+		}
+	}
+}
+
+// A coordinator writes a commit as one batch, which has a limit of 1 MiB.
+func TestOffsetsWithLongMetadataFitIntoTheirCommits(t *testing.T) {
+	t.Parallel()
+	const partitions = 300
+	c := connect(t, startSmall(t))
+	create(t, c, "orders", partitions, nil)
+	var offsets []Offset
+	for p := range int32(partitions) {
+		offsets = append(offsets, Offset{Group: "parallel", Partition: p, Metadata: strings.Repeat("x", 4000)})
+	}
+	_, err := c.commitOffsets(t.Context(), "orders", offsets)
+	must(t, err)
+	if got := offsetsOf(t, c, "orders"); !slices.Equal(got, offsets) {
+		t.Errorf("the group has %d offsets, which differ from the %d committed ones", len(got), len(offsets))
+	}
 }

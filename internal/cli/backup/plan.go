@@ -39,6 +39,7 @@ type TopicReport struct {
 	// Retention has the settings that a new topic gets beside its own from the source, so that it keeps its records as long.
 	Retention map[string]string `json:"retention,omitempty"`
 
+	positions             []Offset // in the target, from when all records are written until the offsets are set
 	heldGroups            []string // see holdAtUnreadRecords
 	groupsWithoutMetadata []string // see mayNameOffsets
 }
@@ -191,8 +192,8 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 	return done, mixed
 }
 
-// executeSet writes several topics of a set at a time, and adds those that it has begun to done. mixed names the topics to which other
-// producers have written too.
+// executeSet writes several topics of a set at a time, and then their offsets. It adds the topics that it has begun to done. mixed names
+// those to which other producers have written too.
 func (p *Plan) executeSet(ctx context.Context, set []*transfer, done *Report) (mixed, _ error) {
 	if p.checksSchemasLate {
 		imported, err := p.target.importMissingSchemas(ctx, set)
@@ -212,9 +213,17 @@ func (p *Plan) executeSet(ctx context.Context, set []*transfer, done *Report) (m
 		t.source = nil // it may hold the records
 		return err
 	})
+	// The topics that have all their records get their offsets, also if another one has failed.
+	positions := map[string][]Offset{}
+	for i, t := range set {
+		positions[t.Name], reports[i].positions = reports[i].positions, nil
+	}
+	groups, err := p.target.setOffsets(ctx, positions)
 	for i := range errs {
+		reports[i].Groups = groups[set[i].Name]
 		mixed = errors.Join(mixed, done.addTopic(set[i], reports[i], isInterleaved[i]))
 	}
+	errs = append(errs, err)
 	if ctx.Err() != nil { // the topics have failed for the same reason
 		return mixed, cmp.Or(errs...)
 	}

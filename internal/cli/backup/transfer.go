@@ -164,7 +164,8 @@ func (t *transfer) initialReport() TopicReport {
 	return report
 }
 
-// execute creates the topic and writes its records and offsets. It reports whether other producers wrote between the records.
+// execute creates the topic and writes its records. The report has the offsets that its groups are to get. isInterleaved says that
+// other producers wrote between the records.
 func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicReport, isInterleaved bool, err error) {
 	report = t.initialReport()
 	if !t.exists {
@@ -218,8 +219,8 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 			return report, w.isInterleaved, err
 		}
 	}
-	report.Groups, err = target.commitOffsets(ctx, t.Name, positions)
-	return report, w.isInterleaved, err
+	report.positions = positions
+	return report, w.isInterleaved, nil
 }
 
 // baseOffsets returns, by partition, the offset that the first record of the source is to get. Hours can pass between the

@@ -36,8 +36,12 @@ func CommitWithoutMember(ctx context.Context, admin *kadm.Client, group string, 
 func commitInParts[M ~map[string]map[int32]O, O any](group string, offsets M, commit func(M) error) error {
 	var all []OffsetChange
 	for topic, partitions := range offsets {
-		for partition := range partitions {
-			all = append(all, OffsetChange{Topic: topic, Partition: partition})
+		for partition, offset := range partitions {
+			change := OffsetChange{Topic: topic, Partition: partition}
+			if o, canHaveMetadata := any(offset).(kadm.Offset); canHaveMetadata {
+				change.metadataBytes = len(o.Metadata)
+			}
+			all = append(all, change)
 		}
 	}
 	for _, part := range splitCommit(group, all) {

@@ -49,6 +49,8 @@ type OffsetChange struct {
 	From      int64  `json:"from"` // the old committed offset, or -1 if there was none
 	Offset    int64  `json:"offset"`
 	Note      string `json:"-"` // why Offset is not the offset that was asked for; usually empty
+
+	metadataBytes int // of what is committed beside the offset; see splitCommit
 }
 
 // RejectShareGroup returns an error for a share group. It is for tools that reset only committed offsets.
@@ -258,11 +260,11 @@ const (
 )
 
 // splitCommit divides offsets into parts that a coordinator takes. It writes a commit as one batch, and rejects a larger one with
-// INVALID_COMMIT_OFFSET_SIZE. A part has 1,500 to 6,000 offsets, depending on the lengths of the names.
+// INVALID_COMMIT_OFFSET_SIZE. A part has 1,500 to 6,000 offsets, depending on the lengths of the names, and fewer with metadata.
 func splitCommit(group string, changes []OffsetChange) (parts [][]OffsetChange) {
 	first, size := 0, 0
 	for i, c := range changes {
-		bytes := len(group) + len(c.Topic) + offsetRecordBytes
+		bytes := len(group) + len(c.Topic) + c.metadataBytes + offsetRecordBytes
 		if size+bytes > maxCommitBytes {
 			parts = append(parts, changes[first:i])
 			first, size = i, 0

@@ -30,18 +30,22 @@ func (a *Admin) PreviewTopic(ctx context.Context, name string, partitions int32,
 	return t.Effective, errs[0]
 }
 
-// CommitWithMetadata commits offsets of one topic for a group without members. Unlike a reset, it keeps the metadata that the
-// group's consumers have stored with them.
-func (a *Admin) CommitWithMetadata(ctx context.Context, group, topic string, byPartition map[int32]kadm.Offset) error {
-	err := CommitWithoutMember(ctx, a.Client, group, kadm.Offsets{topic: byPartition})
-	return wrapError(err, "cannot commit the offsets of group %s in %s", group, topic)
+// CommitWithMetadata commits offsets for a group without members. Unlike a reset, it keeps the metadata that the group's consumers
+// have stored with them.
+func (a *Admin) CommitWithMetadata(ctx context.Context, group string, offsets kadm.Offsets) error {
+	err := CommitWithoutMember(ctx, a.Client, group, offsets)
+	where := FormatCount(len(offsets), "topic")
+	if len(offsets) == 1 {
+		where = offsets.TopicsSet().Topics()[0]
+	}
+	return wrapError(err, "cannot commit the offsets of group %s in %s", group, where)
 }
 
-// SetStartOffsets sets where a share group without members begins in one topic. It creates the group if that does not exist.
-func (a *Admin) SetStartOffsets(ctx context.Context, group, topic string, byPartition map[int32]kadm.Offset) error {
+// SetStartOffsets sets where a share group without members begins. It creates the group if that does not exist.
+func (a *Admin) SetStartOffsets(ctx context.Context, group string, offsets kadm.Offsets) error {
 	var changes []OffsetChange
-	for partition, o := range byPartition {
-		changes = append(changes, OffsetChange{Topic: topic, Partition: partition, Offset: o.At})
+	for _, o := range offsets.Sorted() {
+		changes = append(changes, OffsetChange{Topic: o.Topic, Partition: o.Partition, Offset: o.At})
 	}
 	return cmp.Or(setShareOffsets(ctx, a.AsClient(), group, changes)...)
 }
