@@ -146,7 +146,7 @@ func (b *partitionChange) replaceLog(broker int32, l *metadata.ReplicaLog) {
 	if l != nil {
 		// Among equal logs the replica that was heard of last comes first: it is the most likely to run.
 		b.lastKnown = slices.Insert(b.lastKnown, 0, lastKnownReplica{broker, l.End})
-		slices.SortStableFunc(b.lastKnown, func(x, y lastKnownReplica) int { return y.end.Compare(x.end) })
+		slices.SortStableFunc(b.lastKnown, func(x, y lastKnownReplica) int { return compareEnds(&y.end, &x.end) })
 	}
 	if !slices.Equal(b.partition.ISR, []int32{broker}) {
 		return

@@ -332,3 +332,12 @@ func TestMajorityElectsAllPartitionsInOneEntry(t *testing.T) {
 		t.Errorf("after %d entries, the first partition is %+v", entries, w.partition())
 	}
 }
+
+func TestEmptyLastKnownLogDoesNotWinByItsEpoch(t *testing.T) {
+	w := newCrashWorld(t, 2, 1)
+	w.crashAll()
+	w.comeBack(1, &metadata.ReplicaLog{End: metadata.LogEnd{LeaderEpoch: 1}})
+	w.comeBack(2, unsyncedLog(38))
+	w.comeBack(3, unsyncedLog(9))
+	w.wantLeader(2)
+}
