@@ -184,7 +184,7 @@ func (v *batchVerifier) advance(offset int64) (bool, error) {
 		h, err := v.headerAt(v.pos)
 		isBefore := err == nil && h.lastOffset < offset
 		// The following batch confirms the offsets and the length of an earlier one, so its records need not be read.
-		if isBefore && h.baseOffset >= v.next && v.isFollowedWithoutGap(h) {
+		if isBefore && (h.baseOffset == v.next || (h.baseOffset > v.next && v.expectsGaps(h))) && v.isFollowedWithoutGap(h) {
 			v.pass(h)
 			interval := max(v.log.Config().IndexInterval, pageSize)
 			passed += min(h.size, interval)
@@ -283,6 +283,9 @@ func (v *batchVerifier) verifyOffsets(h batchHeader) error {
 // likely, damage has raised the base offset. The following batch may be damaged too, so it is not enough that the two do not overlap. The
 // batches must go on in order until one continues another, or the segment ends where it should.
 func (v *batchVerifier) verifyAfterRareGap(first batchHeader) error {
+	if _, isShifted := endOfShiftedBatches(first, v.next, v.headerOrEndAt); isShifted {
+		return v.corrupt(first.pos, fmt.Errorf("%w: it begins at %d instead of %d", errBatchOffsets, first.baseOffset, v.next))
+	}
 	const maxGaps = 8 // bounds the cost if each batch follows a gap
 	for h, gaps := first, 1; gaps <= maxGaps; gaps++ {
 		following, err := v.headerAt(h.end())
@@ -408,9 +411,11 @@ func (v *batchVerifier) passDamage(cause error, offset int64) error {
 // segment's end. bad is the header of the damaged batch, or zero if it has none.
 func (v *batchVerifier) findIntactBatch(pos int64, bad batchHeader) (batchHeader, error) {
 	// Usually the length is right. Trying it first also passes batches that the damaged one has as the values of its records.
-	if bad.size > 0 && bad.end() >= pos {
-		if h, ok, err := v.resumesAt(bad.end(), bad); err != nil || (ok && h.baseOffset == v.next+bad.lastOffset-bad.baseOffset+1) {
-			return h, err
+	if bad.size > 0 {
+		if h, isDense := endOfShiftedBatches(bad, v.next, v.headerOrEndAt); isDense && h.pos >= pos {
+			if _, ok, err := v.resumesAt(h.pos, bad); err != nil || ok || h.pos == v.size {
+				return h, err
+			}
 		}
 	}
 	const least = protocol.BatchMagicPos + 1
@@ -535,6 +540,15 @@ func (v *batchVerifier) headerAt(pos int64) (batchHeader, error) {
 		return batchHeader{}, v.corrupt(pos, err)
 	}
 	return h, nil
+}
+
+// headerOrEndAt is for a look ahead, which leaves errors to the walk. The end of the segment counts as a batch with the next offset.
+func (v *batchVerifier) headerOrEndAt(pos int64) (batchHeader, bool) {
+	if pos == v.size {
+		return batchHeader{pos: pos, baseOffset: v.endOffset}, true
+	}
+	h, err := v.headerAt(pos)
+	return h, err == nil
 }
 
 var errNoBatch = &CorruptBatchError{Err: protocol.ErrBatchTruncated}

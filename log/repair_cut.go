@@ -171,6 +171,7 @@ func readOrZeros(f File, b []byte, pos int64) error {
 type intactBatches struct {
 	open   *openSegment // nil if the segment is empty
 	scan   damageTolerantScan
+	limit  int64 // the offset at which the segment ends
 	header batchHeader
 	batch  []byte // valid until the next call of next
 	err    error
@@ -179,7 +180,7 @@ type intactBatches struct {
 // walkIntactBatches begins a walk at or before the batch with offset. The segment has size bytes, and ends at the offset limit.
 // The caller must close the walk.
 func (l *Log) walkIntactBatches(s *segment, size, limit, offset int64) (*intactBatches, error) {
-	w := &intactBatches{}
+	w := &intactBatches{limit: limit}
 	if size == 0 {
 		return w, nil
 	}
@@ -234,6 +235,12 @@ func (w *intactBatches) next() bool {
 			break
 		}
 		s.pos = w.header.end()
+		if w.header.baseOffset != s.next {
+			if following, isShifted := endOfShiftedBatches(w.header, s.next, w.headerOrEndAt); isShifted {
+				s.pos = following.pos
+				continue
+			}
+		}
 		if w.header.baseOffset >= s.next && !w.hasRaisedOffset() {
 			w.batch, s.next = batch, w.header.lastOffset+1
 			return true
@@ -249,8 +256,18 @@ func (w *intactBatches) hasRaisedOffset() bool {
 	if h.baseOffset == s.next || h.end() >= s.size {
 		return false
 	}
+	following, ok := w.headerOrEndAt(h.end())
+	return ok && following.baseOffset <= h.lastOffset && following.baseOffset > s.next+h.lastOffset-h.baseOffset
+}
+
+// headerOrEndAt is for a look ahead, which leaves errors to the walk. The end of the segment counts as a batch with the next offset.
+func (w *intactBatches) headerOrEndAt(pos int64) (batchHeader, bool) {
+	s := &w.scan
+	if pos >= s.size {
+		return batchHeader{pos: pos, baseOffset: w.limit}, pos == s.size
+	}
 	var b [headerPeekSize]byte
-	n, _ := s.file.ReadAt(b[:min(headerPeekSize, s.size-h.end())], h.end()) // the next step of the walk gets the error
-	following, err := parseBatchHeader(b[:n], h.end())
-	return err == nil && following.baseOffset <= h.lastOffset && following.baseOffset > s.next+h.lastOffset-h.baseOffset
+	n, _ := s.file.ReadAt(b[:min(headerPeekSize, s.size-pos)], pos)
+	h, err := parseBatchHeader(b[:n], pos)
+	return h, err == nil
 }

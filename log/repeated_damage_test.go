@@ -3,6 +3,7 @@ package log
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"testing"
@@ -72,6 +73,28 @@ func TestBatchWithARaisedOffsetIsNotServedBeforeAnotherOne(t *testing.T) {
 		r.start(r.fsys.disk.AfterKill(), "boot-1")
 		if data, err := r.ReadLocal(0, 1, UpToLogEnd, true); !errors.Is(err, ErrDamaged) {
 			t.Errorf("before a batch at %d: %+v, %v", second, data, err)
+		}
+	}
+}
+
+// No checksum covers a base offset, so each of the two batches looks intact, and may seem to confirm the other.
+func TestTwoWrongBaseOffsetsAreRepaired(t *testing.T) {
+	batches := plainBatches(t, 12)
+	source, size := newRepairedReplica(t, false, batches...), len(batches[0])
+	for _, at := range [][2]int{{0, 1}, {0, 2}, {1, 2}, {2, 3}, {3, 4}} {
+		for offsets := range 36 {
+			first, second := byte(offsets/6), byte(offsets%6)
+			t.Run(fmt.Sprintf("%d is %d, %d is %d", at[0], first, at[1], second), func(t *testing.T) {
+				r := newRepairedReplica(t, false, batches...)
+				mustClose(t, r.manager)
+				r.rewrite(0, func(b []byte) []byte {
+					b[at[0]*size+7], b[at[1]*size+7] = first, second
+					return b
+				})
+				r.start(r.fsys.disk.AfterKill(), "boot-1")
+				r.repairAll(source)
+				r.want(batches...)
+			})
 		}
 	}
 }
