@@ -259,10 +259,12 @@ func (v *batchVerifier) verifyOffsets(h batchHeader) error {
 		return v.corrupt(h.pos, fmt.Errorf("%w: %d to %d, not within %d to %d", errBatchOffsets, h.baseOffset, h.lastOffset, v.next, v.endOffset-1))
 	}
 	switch {
-	case h.baseOffset == v.next, v.isBetweenHoles(h):
+	case h.baseOffset == v.next:
 		return nil
 	case !v.expectsGaps(h):
 		return v.verifyAfterRareGap(h)
+	case v.isBetweenHoles(h):
+		return nil
 	}
 	// A gap lies before the batch. If damage has raised the base offset, only the following batch shows that.
 	following, err := v.headerAt(h.end())
@@ -285,6 +287,9 @@ func (v *batchVerifier) verifyOffsets(h batchHeader) error {
 func (v *batchVerifier) verifyAfterRareGap(first batchHeader) error {
 	if _, isShifted := endOfShiftedBatches(first, v.next, v.headerOrEndAt); isShifted {
 		return v.corrupt(first.pos, fmt.Errorf("%w: it begins at %d instead of %d", errBatchOffsets, first.baseOffset, v.next))
+	}
+	if v.isBetweenHoles(first) {
+		return nil
 	}
 	const maxGaps = 8 // bounds the cost if each batch follows a gap
 	for h, gaps := first, 1; gaps <= maxGaps; gaps++ {
@@ -313,7 +318,10 @@ func (v *batchVerifier) verifyEpoch(h batchHeader) error {
 		return nil
 	}
 	expected := v.epoch
-	if following, err := v.headerAt(h.end()); err == nil && following.baseOffset > h.lastOffset && v.isEpochDisputed(following) {
+	// A neighbor with a wrong base offset would be compared with the epoch of other offsets.
+	following, err := v.headerAt(h.end())
+	isInOrder := following.baseOffset == h.lastOffset+1 || (following.baseOffset > h.lastOffset && v.expectsGaps(h))
+	if err == nil && isInOrder && v.isEpochDisputed(following) {
 		return nil
 	}
 	return v.corrupt(h.pos, fmt.Errorf("%w: %d instead of %d", errBatchEpoch, h.epoch, expected))

@@ -117,6 +117,18 @@ func (w *damageTolerantScan) verifiedBatchAt(pos int64) (batch []byte, last int6
 	return batch, h.lastOffset, nil
 }
 
+// headerOrEndAt is for a look ahead, which leaves errors to the scan, and keeps the window. The end of the segment counts as a batch with
+// the next offset.
+func (w *damageTolerantScan) headerOrEndAt(pos int64) (batchHeader, bool) {
+	if pos >= w.size {
+		return batchHeader{pos: pos, baseOffset: w.end}, pos == w.size
+	}
+	var b [headerPeekSize]byte
+	n, _ := w.file.ReadAt(b[:min(headerPeekSize, w.size-pos)], pos)
+	h, err := parseBatchHeader(b[:n], pos)
+	return h, err == nil
+}
+
 // bytes returns n bytes of the file, starting at pos. Unreadable bytes are zeros, so their batches fail the checksum.
 func (w *damageTolerantScan) bytes(pos, n int64) ([]byte, error) {
 	if from := pos - w.at; from >= 0 && from+n <= int64(len(w.window)) {

@@ -292,6 +292,10 @@ func (r *segmentRecovery) findResumption(o *openSegment, pos int64) (int64, erro
 				pos = h.end() - 1
 			}
 		}
+		// The neighbor may have a wrong base offset too. If the scan went on there, the intact batches behind it would seem to overlap it.
+		if later, isShifted := endOfShiftedBatches(h, r.next, walk.headerOrEndAt); isShifted {
+			pos = later.pos - 1
+		}
 	}
 	for {
 		if pos, err = walk.findNextBatchStart(pos + 1); err != nil || pos == size {
@@ -435,6 +439,11 @@ func (r *segmentRecovery) checkAgainstNextBatch(scan *batchScanner, next int64) 
 	}
 	if h.baseOffset > next && following.baseOffset == endWithoutGap {
 		return false, offsetConflictError(scan.path, h, "the next batch begins at", following.baseOffset)
+	}
+	if h.baseOffset > next && r.badTail == nil && !r.log.Config().Compact { // a compacted log has too many gaps for this look ahead
+		if later, isShifted := endOfShiftedBatches(*h, next, scan.headerAhead); isShifted {
+			return false, offsetConflictError(scan.path, h, "a later batch begins at", later.baseOffset)
+		}
 	}
 	return following.baseOffset <= h.lastOffset, nil
 }

@@ -94,11 +94,12 @@ func (r *replacement) locate(c *cut) error {
 		}
 		c.hasBadBytes, c.span.To = true, following
 	}
+	followsIntact := c.segment.baseOffset == r.from // no offset lies between c.start and the copy
 	for walk.next() {
 		h := &walk.header
 		switch {
 		case h.lastOffset < r.from:
-			c.start = h.end()
+			c.start, followsIntact = h.end(), h.lastOffset+1 == r.from
 		case pos < h.pos && h.magic < 2:
 			first, _ := firstOffsetAndCount(walk.batch, h.lastOffset)
 			passBadBytes(first)
@@ -107,12 +108,17 @@ func (r *replacement) locate(c *cut) error {
 		}
 		if h.baseOffset >= r.to {
 			c.end = h.pos
-			return nil
+			break
 		}
 		pos, next = h.end(), h.lastOffset+1
 	}
-	if pos < c.size {
+	if c.end == c.size && pos < c.size {
 		passBadBytes(c.limit)
+	}
+	// Wrong base offsets can mislead the walk. The repair would then keep a damaged batch under the offsets of another, or remove an intact
+	// one. But the size of a copy without gaps tells where its batches have ended.
+	if end := c.start + r.size; end != c.end && followsIntact && r.gapCount == 0 && walk.hasBatchAt(end, r.to) {
+		c.end, c.hasBadBytes, c.span = end, true, OffsetRange{r.from, r.to}
 	}
 	return walk.err
 }
@@ -171,7 +177,6 @@ func readOrZeros(f File, b []byte, pos int64) error {
 type intactBatches struct {
 	open   *openSegment // nil if the segment is empty
 	scan   damageTolerantScan
-	limit  int64 // the offset at which the segment ends
 	header batchHeader
 	batch  []byte // valid until the next call of next
 	err    error
@@ -180,7 +185,7 @@ type intactBatches struct {
 // walkIntactBatches begins a walk at or before the batch with offset. The segment has size bytes, and ends at the offset limit.
 // The caller must close the walk.
 func (l *Log) walkIntactBatches(s *segment, size, limit, offset int64) (*intactBatches, error) {
-	w := &intactBatches{limit: limit}
+	w := &intactBatches{}
 	if size == 0 {
 		return w, nil
 	}
@@ -221,7 +226,7 @@ func (w *intactBatches) close() {
 // next moves to the next intact batch, and reports whether there is one. If not, the caller checks w.err.
 func (w *intactBatches) next() bool {
 	s := &w.scan
-	for w.err == nil && s.pos < s.size {
+	for start := s.pos; w.err == nil && s.pos < s.size; {
 		batch, _, err := s.verifiedBatchAt(s.pos)
 		if isCorruptBatch(err) {
 			s.pos, w.err = s.findNextBatchStart(s.pos + 1)
@@ -235,8 +240,8 @@ func (w *intactBatches) next() bool {
 			break
 		}
 		s.pos = w.header.end()
-		if w.header.baseOffset != s.next {
-			if following, isShifted := endOfShiftedBatches(w.header, s.next, w.headerOrEndAt); isShifted {
+		if w.header.baseOffset != s.next && w.header.pos == start { // behind bad bytes, the batch may begin at any offset
+			if following, isShifted := endOfShiftedBatches(w.header, s.next, s.headerOrEndAt); isShifted {
 				s.pos = following.pos
 				continue
 			}
@@ -256,18 +261,16 @@ func (w *intactBatches) hasRaisedOffset() bool {
 	if h.baseOffset == s.next || h.end() >= s.size {
 		return false
 	}
-	following, ok := w.headerOrEndAt(h.end())
+	following, ok := s.headerOrEndAt(h.end())
 	return ok && following.baseOffset <= h.lastOffset && following.baseOffset > s.next+h.lastOffset-h.baseOffset
 }
 
-// headerOrEndAt is for a look ahead, which leaves errors to the walk. The end of the segment counts as a batch with the next offset.
-func (w *intactBatches) headerOrEndAt(pos int64) (batchHeader, bool) {
-	s := &w.scan
-	if pos >= s.size {
-		return batchHeader{pos: pos, baseOffset: w.limit}, pos == s.size
+// hasBatchAt reports whether an intact batch with a base offset begins at pos, or the segment ends there and at that offset.
+func (w *intactBatches) hasBatchAt(pos, offset int64) bool {
+	h, ok := w.scan.headerOrEndAt(pos)
+	if !ok || h.baseOffset != offset || pos == w.scan.size {
+		return ok && h.baseOffset == offset
 	}
-	var b [headerPeekSize]byte
-	n, _ := s.file.ReadAt(b[:min(headerPeekSize, s.size-pos)], pos)
-	h, err := parseBatchHeader(b[:n], pos)
-	return h, err == nil
+	_, _, err := w.scan.verifiedBatchAt(pos)
+	return err == nil
 }

@@ -18,3 +18,16 @@ func endOfShiftedBatches(h batchHeader, next int64, headerAt func(pos int64) (ba
 	}
 	return batchHeader{}, false
 }
+
+// headerAhead is for a look ahead, which leaves errors to the scan.
+func (s *batchScanner) headerAhead(pos int64) (batchHeader, bool) {
+	if pos >= s.end {
+		return batchHeader{}, false
+	}
+	b, err := s.peekHeader(pos)
+	if err != nil {
+		return batchHeader{}, false
+	}
+	h, err := parseBatchHeader(b, pos)
+	return h, err == nil
+}

@@ -1,0 +1,223 @@
+package log
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// TestRandomDamageIsRepaired damages one log several times, mostly in the same segment, with starts, reads and some repairs in between.
+// No read may return another batch than the source has, and in the end each read succeeds. A history costs a hundredth of one in the
+// simulation of whole nodes, so this test reaches rare pairs of faults. The flags are those of the explorer.
+func TestRandomDamageIsRepaired(t *testing.T) {
+	count := cmp.Or(*exploreCount, 300)
+	if testing.Short() {
+		count /= 10
+	}
+	first := cmp.Or(*exploreSeed, rand.Uint64N(1<<40))
+	for seed := first; seed < first+uint64(count); seed++ {
+		t.Run(fmt.Sprint("-explore.seed=", seed), func(t *testing.T) { newDamageHistory(t, seed).run() })
+	}
+}
+
+type damageHistory struct {
+	t               *testing.T
+	random          *rand.Rand
+	replica, source *repairedReplica
+	batches         [][]byte
+	offsets         []int64 // at which the batches begin, and the log end offset
+	hasWrongEpoch   bool
+
+	// No checksum covers a base offset. A wrong one among three faults can pass for a gap, so a history has either such faults or many.
+	movesOffsets bool
+	injuries     int
+}
+
+func newDamageHistory(t *testing.T, seed uint64) *damageHistory {
+	h := &damageHistory{t: t, random: rand.New(rand.NewPCG(seed, 0)), offsets: []int64{0}}
+	h.movesOffsets = h.random.IntN(2) == 0
+	maxRecords := 1 + h.random.IntN(2)
+	for i := range 16 {
+		base := h.offsets[i]
+		records := make([]protocol.Record, 1+h.random.IntN(maxRecords))
+		for k := range records {
+			records[k] = protocol.Record{Value: []byte{byte(i), byte(k)}, Timestamp: 1000 + base}
+		}
+		b, err := protocol.AppendBatch(nil, protocol.BatchOptions{BaseOffset: base, LeaderEpoch: int32(i / 7)}, records...)
+		noError(t, err)
+		h.batches, h.offsets = append(h.batches, b), append(h.offsets, base+int64(len(records)))
+	}
+	h.replica, h.source = newRepairedReplica(t, false, h.batches...), newRepairedReplica(t, false, h.batches...)
+	noError(t, h.replica.location.Load().dir.recoveryPoints.write())
+	return h
+}
+
+func (h *damageHistory) run() {
+	r, favorite := h.replica, h.random.Int64N(h.offsets[len(h.batches)])
+	for round := range 1 + h.random.IntN(3) {
+		segments, disk, boot := *r.segments.Load(), r.fsys.disk, r.manager.opts.BootID
+		switch h.random.IntN(3) {
+		case 0:
+			h.t.Log("clean stop")
+			mustClose(h.t, r.manager)
+		case 1:
+			h.t.Log("power cut")
+			disk, boot = disk.AfterPowerCut(h.random.Uint64()), fmt.Sprint("boot-", round+2)
+		default:
+			h.t.Log("kill")
+		}
+		r.fsys = faultyOn(disk.AfterKill())
+		for range 1 + h.random.IntN(3) {
+			i := h.random.IntN(len(segments))
+			if h.random.IntN(3) > 0 {
+				i = max(segments.floor(favorite), 0)
+			}
+			// The loss of a log's last batches can take its only evidence with it. The simulation has the cases in which it does not.
+			if i < len(segments)-1 && segments[i+1].baseOffset < h.offsets[len(h.batches)] {
+				h.injure(segments[i].baseOffset, segments[i+1].baseOffset)
+			}
+		}
+		r.start(r.fsys.disk, boot)
+		h.t.Log("start with the holes", holesOf(r.Log))
+		for range h.random.IntN(6) {
+			h.read(h.random.IntN(len(h.batches)))
+			if h.random.IntN(2) == 0 {
+				h.repairOne()
+			}
+		}
+	}
+	for i, repairs := 0, 0; i < len(h.batches); {
+		switch {
+		case h.read(i):
+			i++
+		case repairs > 20:
+			h.t.Fatalf("the repairs do not end: %+v", r.Damage())
+		default:
+			h.repairOne()
+			repairs++
+		}
+	}
+}
+
+// injure damages the segment with the offsets from base up to end, while the replica is down.
+func (h *damageHistory) injure(base, end int64) {
+	h.injuries++
+	if h.movesOffsets && h.injuries > 2 {
+		return
+	}
+	r := h.replica
+	path := r.Dir() + "/" + segmentName(base, logSuffix)
+	f, err := r.fsys.disk.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return // it is lost already
+	}
+	info, err := f.Stat()
+	noError(h.t, err)
+	var starts []int64
+	for i, pos := slices.Index(h.offsets, base), int64(0); i < len(h.batches) && pos+int64(len(h.batches[i])) <= info.Size(); i++ {
+		starts, pos = append(starts, pos), pos+int64(len(h.batches[i]))
+	}
+	if len(starts) == 0 {
+		return
+	}
+	start := starts[h.random.IntN(len(starts))]
+	inside := start + h.random.Int64N(protocol.BatchOverhead+8)
+	flip := func(pos int64, bits int) {
+		// If two neighbors contradict the leader epochs, the epochs pass for incomplete.
+		isEpoch := 12 <= pos-start && pos-start < 16
+		if (isEpoch && h.hasWrongEpoch) || (pos == start+7 && !h.movesOffsets) {
+			return
+		}
+		h.hasWrongEpoch = h.hasWrongEpoch || isEpoch
+		b, bit := []byte{0}, byte(1)<<h.random.IntN(bits)
+		h.t.Logf("segment %d: flip %#x of byte %d of the batch at position %d", base, bit, pos-start, start)
+		if _, err := f.ReadAt(b, pos); err != nil {
+			return
+		}
+		f.WriteAt([]byte{b[0] ^ bit}, pos)
+		// A batch that now ends with its segment, and whose followers are lost, is like one behind a gap that compaction has left.
+		header := make([]byte, headerPeekSize)
+		n, _ := f.ReadAt(header, start)
+		if moved, err := parseBatchHeader(header[:n], start); err == nil && pos < start+8 && moved.lastOffset+1 == end {
+			h.t.Log("that is undone")
+			f.WriteAt(b, pos)
+		}
+	}
+	switch h.random.IntN(10) {
+	case 0, 1, 2:
+		flip(start+7, 4)
+	case 3:
+		flip(start+h.random.Int64N(protocol.BatchMagicPos+1), 8)
+	case 4:
+		flip(inside, 8)
+	case 5:
+		// Zeros fill whole sectors, so they are longer than a header.
+		size := min(protocol.BatchOverhead+h.random.Int64N(100), info.Size()-inside)
+		h.t.Logf("segment %d: %d zeros at %d", base, size, inside)
+		f.WriteAt(make([]byte, size), inside)
+	case 6:
+		size := []int64{0, start, inside}[h.random.IntN(3)]
+		h.t.Logf("segment %d: shortened to %d", base, size)
+		f.Truncate(size)
+	case 7:
+		h.t.Logf("segment %d: unreadable", base)
+		noError(h.t, r.fsys.disk.MakeUnreadable(path, 0, 512))
+	default:
+		lost := [][]string{{logSuffix}, segmentSuffixes, {indexSuffix}, {indexSuffix, timeIndexSuffix}}[h.random.IntN(4)]
+		h.t.Logf("segment %d: %v removed", base, lost)
+		r.remove(base, lost...)
+	}
+	f.Sync()
+}
+
+// read reads from batch i on, and reports whether that has succeeded.
+func (h *damageHistory) read(i int) bool {
+	offset := h.offsets[i] + h.random.Int64N(h.offsets[i+1]-h.offsets[i])
+	data, err := h.replica.ReadLocal(offset, 1+200*h.random.IntN(3), UpToLogEnd, true)
+	if errors.Is(err, ErrDamaged) {
+		h.t.Logf("read at %d: %v", offset, err)
+		return false
+	}
+	noError(h.t, err)
+	defer data.Region.Release()
+	got, err := data.Region.AppendStored(nil)
+	noError(h.t, err)
+	h.t.Logf("read at %d: %s", offset, h.describe(got))
+	if len(got) < len(h.batches[i]) || !bytes.HasPrefix(slices.Concat(h.batches[i:]...), got) {
+		h.t.Fatalf("a read at %d returns %s; the log has %s", offset, h.describe(got), h.describe(h.replica.stored()))
+	}
+	return true
+}
+
+func (h *damageHistory) repairOne() {
+	holes := holesOf(h.replica.Log)
+	if len(holes) == 0 {
+		return
+	}
+	hole := holes[h.random.IntN(len(holes))]
+	err := h.replica.repairFrom(h.source, hole)
+	h.t.Logf("repair of %v: %v", hole, err)
+	if !errors.Is(err, ErrRepairOutdated) {
+		noError(h.t, err)
+	}
+}
+
+// describe lists the batches of the source that b has, each with its base offset in b and its true one.
+func (h *damageHistory) describe(b []byte) (list []string) {
+	for pos := range b {
+		for i, batch := range h.batches {
+			if pos+len(batch) <= len(b) && bytes.Equal(b[pos+protocol.BatchMagicPos:pos+len(batch)], batch[protocol.BatchMagicPos:]) {
+				list = append(list, fmt.Sprintf("%d=%d", binary.BigEndian.Uint64(b[pos:]), h.offsets[i]))
+			}
+		}
+	}
+	return list
+}
