@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -55,6 +56,9 @@ func Grow(image *metadata.Image, topics []Growth, room *Room) []ops.Move {
 			}
 		}
 	}
+	// The room of one step is limited. In the order of the names, the last topics would keep their single replica until all others
+	// had three.
+	slices.SortStableFunc(partitions, func(a, b ops.Partition) int { return cmp.Compare(len(a.Replicas), len(b.Replicas)) })
 	plan := NewPlan(brokers, partitions, drained...)
 	plan.replicas = image.ReplicaCounts()
 	var used *usedRoom
