@@ -91,6 +91,31 @@ grep -q User:bob fails.log`,
 	}
 }
 
+// Debian and Ubuntu give the host's name a loopback address of its own.
+func TestLocalNodeServesClientsThatUseTheHostsName(t *testing.T) {
+	t.Parallel()
+	run(t, `printf '127.0.0.1 localhost\n127.0.1.1 kafka-1\n' > /etc/hosts
+start node barnabas start
+write -b kafka-1:9092
+is_read -b kafka-1:9092
+fails refused remote bash -c ': < /dev/tcp/192.0.2.1/9092'`)
+}
+
+func TestPlannedSingleNodeCreatesTopicsAfterTheStepOfTheChangelog(t *testing.T) {
+	t.Parallel()
+	run(t, `grep -q 'cluster plan. for one host .*auto.create.topics.enable=false.*delete that line' "$SOURCE/CHANGELOG.md"
+barnabas cluster plan --secure --hosts kafka-1
+cp cluster/kafka-1/* /etc/barnabas
+export BARNABAS_COMMAND_CONFIG=cluster/admin.properties
+start node barnabas start /etc/barnabas/server.properties
+fails UNKNOWN_TOPIC_OR_PARTITION barnabas produce orders kept
+stop $pid
+sed -i '/^auto.create.topics.enable=false$/d' /etc/barnabas/server.properties
+start node barnabas start /etc/barnabas/server.properties
+barnabas produce orders kept
+is_read`)
+}
+
 func TestSingleNodeClosesItsControllerListenerUntilItHasALogin(t *testing.T) {
 	t.Parallel()
 	run(t, `combined
