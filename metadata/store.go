@@ -275,7 +275,8 @@ type AlterReassignments struct {
 	// KeepReplicationFactor rejects reassignments that would change the number of replicas
 	// (AllowReplicationFactorChange=false in request version 1).
 	KeepReplicationFactor bool
-	// IsGrowth is true if a broker adds the replicas of [TopicMarks.Replicas]. Any other reassignment ends that mark.
+	// IsGrowth is true if a broker adds the replicas of [TopicMarks.Replicas]. Any other reassignment ends that mark, unless it only
+	// replaces brokers that are down or drained.
 	IsGrowth bool
 }
 

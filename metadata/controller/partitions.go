@@ -247,16 +247,16 @@ func (c *Controller) ReassignWithAbsent(m *metadata.Image, cmd metadata.AlterRea
 		records = append(records, record)
 	}
 	if !cmd.IsGrowth {
-		records = append(records, endGrowth(m, results)...)
+		records = append(records, endGrowth(m, cmd.Reassignments, results)...)
 	}
 	return records, results
 }
 
 // endGrowth returns the records that leave topics with the replicas which an operator has given them.
-func endGrowth(m *metadata.Image, reassigned []metadata.PartitionResult) (records []metadata.Record) {
-	seen := map[string]bool{}
-	for _, r := range reassigned {
-		if r.Err != nil || seen[r.Topic] {
+func endGrowth(m *metadata.Image, asked []metadata.Reassignment, results []metadata.PartitionResult) (records []metadata.Record) {
+	seen, drained := map[string]bool{}, m.DrainedBrokers()
+	for i, r := range asked {
+		if results[i].Err != nil || seen[r.Topic] || replacesLostBrokers(m, drained, r) {
 			continue
 		}
 		seen[r.Topic] = true
@@ -267,6 +267,20 @@ func endGrowth(m *metadata.Image, reassigned []metadata.PartitionResult) (record
 		}
 	}
 	return records
+}
+
+// replacesLostBrokers reports whether a reassignment only takes replicas from brokers that are down or drained, and gives them to others.
+// The balancer does that by itself, and a drain does it for all topics. If that ended the growth, a topic would keep two replicas and
+// a minimum of 1 for good, although no one has chosen either.
+func replacesLostBrokers(m *metadata.Image, drained []int32, r metadata.Reassignment) bool {
+	p := m.Partition(r.TopicPartition)
+	present := without(p.Replicas, p.Removing)
+	replaced := without(present, r.Replicas)
+	isUsable := func(id int32) bool {
+		b := m.Broker(id)
+		return b != nil && !b.Fenced && !slices.Contains(drained, id)
+	}
+	return len(r.Replicas) == len(present) && len(replaced) > 0 && !slices.ContainsFunc(replaced, isUsable)
 }
 
 // checkGrowth rejects a step of a topic's growth that was planned before an operator's reassignment, and would undo it.

@@ -187,6 +187,37 @@ func TestOperatorsReassignmentEndsGrowth(t *testing.T) {
 	}
 }
 
+// The balancer replaces a lost broker by itself, and a drain moves the replicas of all topics. Neither chooses a number of replicas.
+func TestReplacementOfABrokerDoesNotEndGrowth(t *testing.T) {
+	down := &metadata.BrokerRecord{Broker: metadata.Broker{ID: 1, Epoch: 1, Fenced: true}}
+	drained := &metadata.ConfigRecord{Resource: allBrokers, Name: metadata.DrainedBrokersKey, Value: new("1")}
+	for name, tt := range map[string]struct {
+		state  []metadata.Record
+		adding []int32
+		target []int32
+		want   int
+	}{
+		"a broker that is down":                 {[]metadata.Record{down}, nil, []int32{0, 2}, 3},
+		"a broker that went down while copying": {[]metadata.Record{down}, []int32{1}, []int32{0, 2}, 3},
+		"a drained broker":                      {[]metadata.Record{drained}, nil, []int32{0, 2}, 3},
+		"a running broker":                      {nil, nil, []int32{0, 2}, 0},
+		"fewer replicas":                        {[]metadata.Record{down}, nil, []int32{0}, 0},
+		"a cancellation":                        {[]metadata.Record{down}, []int32{1}, nil, 0},
+	} {
+		d := newDefaultsCluster(t, 1)
+		d.register(1, 0)
+		d.register(2, 0)
+		d.setPartition([]int32{0, 1}, tt.adding, []int32{0})
+		d.apply(tt.state...)
+		if err := d.reassign(false, tt.target...); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := d.image.Marks(d.image.Topic("t").ID).Replicas; got != tt.want {
+			t.Errorf("%s: the topic grows to %d replicas, want %d", name, got, tt.want)
+		}
+	}
+}
+
 // An earlier controller changes the setting, and leaves the mark as it is.
 func TestChangesOfAControllerWithoutMarks(t *testing.T) {
 	d := newDefaultsCluster(t, 3)
