@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"runtime/pprof"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -105,6 +106,16 @@ func TestFencedControllerSendsClientsAwayWhileItIsCutOff(t *testing.T) {
 	}
 }
 
+// isAtBarrier reports whether a goroutine with this pprof label waits at the barrier. The store passes the barrier in the background too,
+// for example after each new topic, and a relay cannot tell these requests from that of a command.
+func isAtBarrier(label string) bool {
+	var stacks strings.Builder
+	pprof.Lookup("goroutine").WriteTo(&stacks, 1)
+	return slices.ContainsFunc(strings.Split(stacks.String(), "\n\n"), func(stack string) bool {
+		return strings.Contains(stack, label) && strings.Contains(stack, "(*session).barrier")
+	})
+}
+
 // Apache Kafka does not count the wait for ZooKeeper against the timeout of CreateTopics, and clients do not retry REQUEST_TIMED_OUT.
 func TestCommandOutlastsItsTimeoutWhileItsClientWaits(t *testing.T) {
 	t.Parallel()
@@ -115,18 +126,19 @@ func TestCommandOutlastsItsTimeoutWhileItsClientWaits(t *testing.T) {
 		var isHeld atomic.Bool
 		held := make(chan func(), 1)
 		relays[1].setFilter(func(r zkRequest, send func()) bool {
-			if r.op() != opMulti || isHeld.Swap(true) {
+			if r.op() != opMulti || isHeld.Load() || !isAtBarrier(t.Name()+name) {
 				return true
 			}
+			isHeld.Store(true)
 			held <- send
 			return false
 		})
 		ctx, cancel := context.WithTimeout(waitingClient(t, hasLeft.Load, never), time.Second)
 		defer cancel()
 		done := make(chan error, 1)
-		go func() {
+		go pprof.Do(ctx, pprof.Labels("command", t.Name()+name), func(ctx context.Context) {
 			done <- second(s.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}}))
-		}()
+		})
 		send := <-held
 		<-ctx.Done()
 		whileHeld(send)
