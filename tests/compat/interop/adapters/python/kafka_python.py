@@ -6,7 +6,8 @@ import runpy
 import sys
 import time
 
-from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
+from kafka.errors import RebalanceInProgressError
 
 import lines
 
@@ -63,6 +64,20 @@ def produce(topic, codec, records, options):
         producer.close()
 
 
+def commit(consumer, read, deadline):
+    """Commits the positions. read has the offset after the last printed record of each partition."""
+    offsets = None
+    while True:
+        try:
+            return consumer.commit(offsets)
+        except RebalanceInProgressError:
+            if time.time() > deadline:
+                raise
+        # A join can outlast the poll that has started it, and only another poll completes it. That can move the positions.
+        offsets = read
+        consumer.poll(timeout_ms=1000)
+
+
 def consume(group, topics, count, timeout, options):
     consumer = KafkaConsumer(
         group_id=group, enable_auto_commit=False,
@@ -74,7 +89,7 @@ def consume(group, topics, count, timeout, options):
             for topic in topics:  # or its assignor may find that it knows no partitions
                 consumer.partitions_for_topic(topic)
             consumer.subscribe(topics)
-        deadline, seen = time.time() + timeout, 0
+        deadline, seen, read = time.time() + timeout, 0, {}
         while seen < count:
             if time.time() > deadline:
                 raise RuntimeError("read %d of %d records within %s s" % (seen, count, timeout))
@@ -82,8 +97,9 @@ def consume(group, topics, count, timeout, options):
                 for r in batch:
                     lines.put(r.topic, r.partition, r.offset, r.timestamp, r.key, r.value, r.headers)
                     seen += 1
+                    read[TopicPartition(r.topic, r.partition)] = OffsetAndMetadata(r.offset + 1, "", r.leader_epoch)
         if group is not None:
-            consumer.commit()
+            commit(consumer, read, deadline)
     finally:
         consumer.close()
 
