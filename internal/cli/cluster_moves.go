@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -49,6 +50,8 @@ type replicaTask struct {
 	pending func(*ops.Partition) bool
 	// elects reports whether a partition that needs no move is to get its preferred leader back. It may be nil.
 	elects func(*ops.Partition) bool
+	// isNamed reports whether the user has said which replicas a partition is to have. It may be nil.
+	isNamed func(*ops.Partition) bool
 	// drains lists the brokers that get no new replicas from now on.
 	drains []int32
 	// undrainAll is true if all drained brokers are to get replicas again.
@@ -131,7 +134,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		if e.execute {
 			// Each thousand partitions need a request, and the client limits the time of each. One limit for all could start only some moves.
 			// The elections are for partitions that do not move, so they run even if a move is rejected.
-			reassignErr := a.Cluster().Reassign(a.Ctx, moves)
+			reassignErr := a.Cluster().Reassign(a.Ctx, slices.Concat(moves, task.confirmations(s, moves)))
 			electErr := a.Cluster().Elect(a.Ctx, electPreferred, electedPartitions(elections))
 			if err := errors.Join(reassignErr, electErr); err != nil {
 				return err
@@ -171,6 +174,30 @@ func (t *replicaTask) elections(s *ops.State, moves []ops.Move) []election {
 		}
 	}
 	return planPreferredElections(s, chosen)
+}
+
+// confirmations returns moves that change nothing. A named topic may already have the few replicas that the user asks for, and still be
+// marked to get more; see [metadata.TopicMarks.Replicas]. Clients cannot see that mark, and only a reassignment ends it. Without one,
+// the command would succeed, and the cluster would then add replicas against the user's choice.
+func (t *replicaTask) confirmations(s *ops.State, moves []ops.Move) (kept []ops.Move) {
+	if t.isNamed == nil {
+		return nil
+	}
+	moved := map[string]bool{}
+	for i := range moves {
+		moved[moves[i].Topic] = true
+	}
+	for i := range s.Partitions {
+		if p := &s.Partitions[i]; t.isNamed(p) && !moved[p.Topic] && mayGrow(p) {
+			kept = append(kept, ops.Move{Topic: p.Topic, Partition: p.Partition, From: p.Replicas, To: p.Replicas})
+		}
+	}
+	return kept
+}
+
+// mayGrow reports whether the cluster may add a replica to a partition, besides one that it is copying now.
+func mayGrow(p *ops.Partition) bool {
+	return len(p.Replicas) < metadata.SafeReplicas && (!p.Moving || len(p.Origin) < len(p.Replicas))
 }
 
 // showPlan prints moves and elections, and the number of partitions whose moves began earlier. With -o json the standard output

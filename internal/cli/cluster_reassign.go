@@ -92,6 +92,7 @@ func (o *reassignOptions) task(stdin io.Reader, topics []string) (replicaTask, e
 			return moves, err
 		},
 		pending: func(p *ops.Partition) bool { return p.Moving && named[p.Name()] },
+		isNamed: func(p *ops.Partition) bool { return named[p.Name()] },
 	}, err
 }
 

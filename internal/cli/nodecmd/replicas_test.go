@@ -104,3 +104,36 @@ func TestDefaultsKeepTheRulesOfTenants(t *testing.T) {
 		}
 	}
 }
+
+func TestReassignmentThatMovesNothingEndsTheGrowth(t *testing.T) {
+	t.Parallel()
+	n := newUnchosenNode(t, 1, "broker,controller", []string{peers.HoldAddress(t)})
+	startWatched(t, n)
+	n.command(0, "topic create counted listed previewed balanced")
+	n.command(0, "cluster reassign counted --replicas 1 --execute")
+	n.command(0, "cluster reassign listed --assignment 1 --execute")
+	n.command(0, "cluster reassign previewed --replicas 1")
+	n.command(0, "cluster reassign balanced --cancel --execute")
+	n.command(0, "cluster balance --execute")
+	image := n.server.Store().Image()
+	for topic, want := range map[string]int{"counted": 0, "listed": 0, "previewed": 3, "balanced": 3} {
+		if got := image.Marks(image.Topic(topic).ID).Replicas; got != want {
+			t.Errorf("%s is to grow to %d replicas, want %d", topic, got, want)
+		}
+	}
+}
+
+func TestGrowingInternalTopicGetsNoAdviceThatEndsItsGrowth(t *testing.T) {
+	t.Parallel()
+	voters := []string{peers.HoldAddress(t)}
+	n, second := newUnchosenNode(t, 1, "broker,controller", voters), newUnchosenNode(t, 2, "broker", voters)
+	n.options = append(n.options, "offsets.topic.num.partitions=1")
+	second.options = append(second.options, "cordoned.log.dirs=*") // so the topic has to wait
+	startWatched(t, n)
+	n.command(0, "produce orders one")
+	n.command(0, "consume orders --group billing --from-beginning --max 1")
+	startWatched(t, second)
+	if waiting := n.advice(incident.KindReplicas); !strings.HasPrefix(waiting.Advice, "the cluster adds the missing replicas") {
+		t.Errorf("%s: %s", waiting.Headline, waiting.Advice)
+	}
+}

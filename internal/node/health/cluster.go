@@ -216,11 +216,16 @@ func (w *Watch) checkInternalTopics() (found []incident.Incident) {
 		for _, p := range t.Partitions {
 			fewest = min(fewest, len(p.Replicas))
 		}
-		if fewest < wanted {
-			found = append(found, incident.Incident{Kind: incident.KindReplicas, Key: name, Subject: incident.Subject{Topic: name},
-				Headline: fmt.Sprintf("%s has %s, and its replication factor is set to %d", name, incident.Count(fewest, "replica", "replicas"), factor),
-				Advice:   suggest.Command("barnabas cluster reassign %s --replicas %d --execute", name, wanted).String() + " adds replicas"})
+		if fewest >= wanted {
+			continue
 		}
+		advice := suggest.Command("barnabas cluster reassign %s --replicas %d --execute", name, wanted).String() + " adds replicas"
+		// A reassignment ends the growth of a topic. If the third broker is late, that command would leave two replicas for good.
+		if fewest < image.Marks(t.ID).Replicas {
+			advice = growthAdvice
+		}
+		found = append(found, incident.Incident{Kind: incident.KindReplicas, Key: name, Subject: incident.Subject{Topic: name}, Advice: advice,
+			Headline: fmt.Sprintf("%s has %s, and its replication factor is set to %d", name, incident.Count(fewest, "replica", "replicas"), factor)})
 	}
 	return found
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
+// growthAdvice is for a topic that is still to get replicas.
+const growthAdvice = "the cluster adds the missing replicas when enough brokers run, and their disks, their memory and the limits of tenants have room"
+
 // weakTopics has the names of the topics that the loss of one broker would hit.
 type weakTopics struct {
 	growing      []string // they are still to get replicas; see [metadata.TopicMarks.Replicas]
@@ -81,8 +84,7 @@ func (w *Watch) findFewReplicas(image *metadata.Image) (found []incident.Inciden
 		return advice
 	}
 	add("growing", weak.growing, "not got all replicas yet", func(string) (string, string) {
-		return "", "the cluster adds them when enough brokers run, and their disks, their memory and the limits of tenants have room; " +
-			"if fewer are enough for your topics, set default.replication.factor"
+		return "", growthAdvice + "; if fewer are enough for your topics, set default.replication.factor"
 	})
 	add("one", weak.single, "one replica, so a dead disk would lose records", func(first string) (string, string) {
 		return "", addReplicas(first) + "; if one is enough for your topics, set default.replication.factor=1"
