@@ -110,7 +110,8 @@ func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t m
 			return nil, protocol.ErrUnknownTopicOrPartition
 		}
 		entries := h.describeTopic(image, image.Topic(name), image.Config(t, name), keys)
-		return h.withDefaultMinISR(entries, image.HasDefaultMinISR(image.Topic(name))), nil
+		entries = h.withDefaultMinISR(entries, image.HasDefaultMinISR(image.Topic(name)))
+		return h.withDefaultBehindMinISR(entries, image.Topic(name)), nil
 	case metadata.BrokerResource:
 		if name == "" {
 			return append(c.DescribeBrokerDefault(keys), describeAuditHeads(image, keys)...), nil

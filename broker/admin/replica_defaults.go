@@ -28,6 +28,20 @@ func (h *Handlers) withDefaultMinISR(entries []config.Entry, isDefault bool) []c
 	return entries
 }
 
+// withDefaultBehindMinISR corrects the default that an entry lists behind a topic's own minimum. Tools show it as the value that the topic
+// gets when its own is deleted.
+func (h *Handlers) withDefaultBehindMinISR(entries []config.Entry, t *metadata.Topic) []config.Entry {
+	i := slices.IndexFunc(entries, func(e config.Entry) bool { return e.Name == metadata.MinISRKey })
+	if i < 0 || entries[i].Source != kmsg.ConfigSourceDynamicTopicConfig || t.FewestReplicas() < metadata.SafeReplicas || h.hasApacheController() {
+		return entries
+	}
+	if e := &entries[i]; len(e.ConfigSynonyms) > 1 && e.ConfigSynonyms[1].Source == kmsg.ConfigSourceDefaultConfig {
+		e.ConfigSynonyms = slices.Clone(e.ConfigSynonyms)
+		e.ConfigSynonyms[1].Value = new(strconv.Itoa(metadata.SafeMinISR))
+	}
+	return entries
+}
+
 func setDefault(e *config.Entry, value string) {
 	e.Value, e.Source = &value, kmsg.ConfigSourceDefaultConfig
 	e.ConfigSynonyms = []config.Synonym{{Name: e.Name, Value: e.Value, Source: e.Source}}

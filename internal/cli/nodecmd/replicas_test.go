@@ -41,6 +41,13 @@ func TestClusterKeepsSeveralCopiesByDefault(t *testing.T) {
 		t.Errorf("the broker describes\n%s", described)
 	}
 
+	n.command(0, "topic create strict -c min.insync.replicas=3")
+	described = n.command(0, "config describe topic strict min.insync.replicas -o json")
+	if !regexp.MustCompile(`"value": *"2",\s*"source": *"DEFAULT_CONFIG"`).MatchString(described) {
+		t.Errorf("the default behind a topic's own minimum is not 2:\n%s", described)
+	}
+	n.command(0, "config delete topic strict min.insync.replicas")
+
 	single := n.advice(incident.KindFewReplicas + " one")
 	single.run("cluster reassign", 0)
 	single.awaitEnd()
