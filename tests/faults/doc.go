@@ -13,7 +13,7 @@
 //
 // faults_test.go has the kinds of faults, and -args -help lists the flags that select them and the loads. The tests are:
 //
-//   - TestClusterFaults: crashes of brokers and controllers, transactions, and an upgrade to the next level.
+//   - TestClusterFaults: crashes of brokers and controllers, transactions, and upgrades, also to the next level.
 //   - TestBlackouts: 50 power cuts of all brokers at once, on ext4 and XFS. With -durable off it must fail. A cut shuts the file system
 //     down without a flush, so it tears no write, and keeps a direct write that was not synced; the simulation has those cases.
 //   - TestSoak: all kinds of faults, also two at once, with transactions of three clients and the check of linearizability.

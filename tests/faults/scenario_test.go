@@ -44,6 +44,7 @@ type scenario struct {
 	once        bool          // with replace, only there and back on the brokers' own disks
 	maxWait     time.Duration // the longest that a producer may wait at a step; 0 is no limit
 	upgradeFrom string        // brokers of this git revision or program are upgraded to this tree, and downgraded
+	killsMixed  bool          // with upgradeFrom, each broker is killed once in each mix of the two versions
 	nextLevel   bool          // the upgrade is to a build with a planted record of the next level, which is then raised
 	move        bool          // controllers of Apache Kafka are replaced by ours
 }
@@ -242,7 +243,13 @@ func (s *scenario) chooseFaults() (chosen []fault, err error) {
 			steps = steps[:2]
 		}
 		for _, f := range steps {
-			chosen = append(chosen, slices.Repeat([]fault{f}, s.Brokers)...)
+			for replaced := 1; replaced <= s.Brokers; replaced++ {
+				chosen = append(chosen, f)
+				if s.killsMixed && replaced < s.Brokers { // a whole round, so that the next broker is replaced in its turn
+					i := slices.IndexFunc(faults, func(f fault) bool { return f.name == "kill" })
+					chosen = append(chosen, slices.Repeat(faults[i:i+1], s.Brokers)...)
+				}
+			}
 		}
 		return chosen, nil
 	}

@@ -52,6 +52,8 @@ var clusterScenarios = []scenario{
 	{name: "cluster", only: kills},
 	{name: "controllers", Options: cluster.Options{Controllers: 3}, only: []string{"killController"}, length: length{count: 5}},
 	{name: "next-level", nextLevel: true},
+	// That is the last revision without marks on defaults, and without elections by a majority.
+	{name: "mixed-versions", upgradeFrom: "88a3d1c75445e276fcd8085c4b42dc234260ebbf", killsMixed: true},
 	// A fifth of the transactions is aborted, and producers crash.
 	{name: "transactions", only: kills, calm: 20 * time.Second, ledgers: []string{"transactions"}, producers: 24,
 		length: length{transactions: 200_000}},
