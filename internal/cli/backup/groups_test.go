@@ -16,6 +16,11 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
+// createTopic is createTopics for one topic.
+func (c *Cluster) createTopic(ctx context.Context, t *Topic, settings map[string]string) error {
+	return c.createTopics(ctx, false, t.asNewTopic(settings))[t.Name]
+}
+
 // commitOffsets is setOffsets for one topic.
 func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Offset) (map[string]int, error) {
 	return c.setOffsets(ctx, map[string][]Offset{topic: offsets})

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -80,7 +82,7 @@ func connectWithWire(t *testing.T, b *brokertest.Broker) (*Cluster, *wire) {
 
 func TestSmallTopicsShareTheirRoundTrips(t *testing.T) {
 	t.Parallel()
-	const topics = 70 // more than one set
+	const topics, sets = 70, 2
 	b := brokertest.Start(t)
 	source, toSource := connectWithWire(t, b)
 	var declared []brokertest.Topic
@@ -106,9 +108,14 @@ func TestSmallTopicsShareTheirRoundTrips(t *testing.T) {
 	}
 	execute := func(plan *Plan, target *Cluster, toTarget *wire) {
 		t.Helper()
-		toTarget.reset(t, kmsg.CreateTopics, kmsg.Produce)
+		// A broker takes these requests one after another, and each costs it a round trip to the controller, also as a mere check.
+		checks, _ := toTarget.count(kmsg.CreateTopics)
+		toTarget.reset(t, kmsg.Produce)
 		done, err := plan.Execute(t.Context())
 		must(t, err)
+		if creations, _ := toTarget.count(kmsg.CreateTopics); checks != sets || creations != sets {
+			t.Errorf("%d sets of topics are checked with %d requests, and created with %d", sets, checks, creations)
+		}
 		if len(done.Topics) != topics || slices.ContainsFunc(done.Topics, func(r TopicReport) bool { return r.Records != 2 || r.Groups != 1 }) {
 			t.Errorf("the report is %+v", done.Topics)
 		}
@@ -129,7 +136,6 @@ func TestSmallTopicsShareTheirRoundTrips(t *testing.T) {
 	dir := save(t, source, "orders-*")
 	checkReads("a backup")
 	target, toTarget := connectWithWire(t, brokertest.Start(t))
-	toTarget.reset(t, kmsg.CreateTopics)
 	plan, err := PlanRestore(t.Context(), target, dir, RestoreOptions{})
 	must(t, err)
 	execute(plan, target, toTarget)
@@ -195,5 +201,34 @@ func TestCopyOfOnePartitionNeedsNoFetchForEachMegabyte(t *testing.T) {
 	must(t, err)
 	if fetches, _ := toSource.count(kmsg.Fetch); fetches > 2*4 || done.Topics[0].Records != halfMegabytes {
 		t.Errorf("%d fetches for %d records", fetches, done.Topics[0].Records)
+	}
+}
+
+func TestTopicThatCannotBeCreatedLeavesTheOthersInTheReport(t *testing.T) {
+	t.Parallel()
+	const topics = 40 // more than are written at once
+	source, target := startSmall(t), connect(t, startSmall(t))
+	var declared []brokertest.Topic
+	for n := range topics {
+		declared = append(declared, brokertest.Topic{Name: fmt.Sprintf("orders-%02d", n), Partitions: 1})
+	}
+	source.CreateTopics(declared...)
+	plan, err := planners["backup"](t, connect(t, source), target)
+	must(t, err)
+	create(t, target, "orders-00", 1, nil)
+	done, err := plan.Execute(t.Context())
+	if !errors.Is(err, kerr.TopicAlreadyExists) || done.IsComplete {
+		t.Errorf("the restore ends with %v", err)
+	}
+	there, err := target.metadata(t.Context())
+	must(t, err)
+	reported := []string{"orders-00"}
+	for _, topic := range done.Topics {
+		if topic.Created {
+			reported = append(reported, topic.Topic)
+		}
+	}
+	if present := nonInternalTopics(there.Topics); !slices.Equal(reported, present) {
+		t.Errorf("the target has %v, and the report explains %v", present, reported)
 	}
 }

@@ -74,6 +74,7 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 	listGroups := sync.OnceValues(func() (kadm.ListedGroups, error) { return p.target.listGroups(ctx) })
 	var missing [][]Schema // by transfer
 	for _, set := range setsToWrite(transfers) {
+		p.target.previewTopics(ctx, set, there.Topics)
 		found := make([][]Schema, len(set))
 		errs := ops.Concurrently(set, func(i int, t *transfer) (err error) {
 			if err := t.checkTargetAccepts(ctx, p.target, there.Topics[t.Name], p.Settings, p.retention.MinMs, listGroups); err != nil {
@@ -114,7 +115,6 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 			losses = append(losses, t.lossError(lost, time.Now()))
 		}
 		report := t.initialReport()
-		report.Created = !t.exists
 		report.Records = t.summary.records - report.Present
 		report.Groups = t.Groups()
 		p.Topics = append(p.Topics, report)
@@ -192,8 +192,8 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 	return done, mixed
 }
 
-// executeSet writes several topics of a set at a time, and then their offsets. It adds the topics that it has begun to done. mixed names
-// those to which other producers have written too.
+// executeSet writes several topics of a set at a time, and then their offsets. It adds the topics that it has created or begun to done.
+// mixed names those to which other producers have written too.
 func (p *Plan) executeSet(ctx context.Context, set []*transfer, done *Report) (mixed, _ error) {
 	if p.checksSchemasLate {
 		imported, err := p.target.importMissingSchemas(ctx, set)
@@ -207,6 +207,7 @@ func (p *Plan) executeSet(ctx context.Context, set []*transfer, done *Report) (m
 			return nil, err
 		}
 	}
+	p.target.createLacking(ctx, set)
 	reports, isInterleaved := make([]TopicReport, len(set)), make([]bool, len(set))
 	errs := ops.Concurrently(set, func(i int, t *transfer) (err error) {
 		reports[i], isInterleaved[i], err = t.execute(ctx, p.target)
@@ -223,11 +224,16 @@ func (p *Plan) executeSet(ctx context.Context, set []*transfer, done *Report) (m
 		reports[i].Groups = groups[set[i].Name]
 		mixed = errors.Join(mixed, done.addTopic(set[i], reports[i], isInterleaved[i]))
 	}
+	for _, t := range set[len(errs):] { // they were not begun, because another topic has failed
+		if report := t.initialReport(); report.Created {
+			done.Topics = append(done.Topics, report)
+		}
+	}
 	errs = append(errs, err)
 	if ctx.Err() != nil { // the topics have failed for the same reason
 		return mixed, cmp.Or(errs...)
 	}
-	return mixed, errors.Join(errs...)
+	return mixed, ops.JoinErrors(errs) // a request for several topics fails for all alike
 }
 
 // addTopic adds what a transfer has done, with its warnings. It returns an error if other producers have spoilt the topic.

@@ -78,10 +78,10 @@ func retentionForNewTopic(inherited, inTarget map[string]string, minMs int64) ma
 	return added
 }
 
-// planNewTopic sets t.retention and t.settings for a topic that the target lacks, and asks whether the target would create it. The plan
-// is to set the given defaults for all brokers first.
-func (t *transfer) planNewTopic(ctx context.Context, target *Cluster, defaults map[string]string, minMs int64) (err error) {
-	t.settings, err = target.previewTopic(ctx, &t.Topic, t.settingsWith())
+// planNewTopic sets t.retention and completes t.settings for a topic that the target lacks, after Cluster.previewTopics. It returns an
+// error if the target would not create the topic. The plan is to set the given defaults for all brokers first.
+func (t *transfer) planNewTopic(ctx context.Context, target *Cluster, defaults map[string]string, minMs int64) error {
+	err := t.rejection
 	if rejection, ok := errors.AsType[*ops.Error](err); ok && errors.Is(err, kerr.InvalidReplicationFactor) {
 		return &Error{What: rejection.Op, Why: rejection.Reason, Err: rejection.Err,
 			Advice: "--replication-factor N gives new topics fewer replicas; `barnabas cluster brokers` shows how many brokers there are."}
@@ -97,8 +97,7 @@ func (t *transfer) planNewTopic(ctx context.Context, target *Cluster, defaults m
 		return nil
 	}
 	maps.Copy(t.settings, t.retention)
-	_, err = target.previewTopic(ctx, &t.Topic, t.settingsWith(t.retention)) // a tenant's rules, for example, can limit the retention
-	return err
+	return target.createTopics(ctx, true, t.asNewTopic(t.retention))[t.Name] // a tenant's rules, for example, can limit the retention
 }
 
 // applyDefaults changes the settings in force for a topic as new defaults for all brokers will. own has the topic's own settings.

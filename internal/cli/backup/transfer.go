@@ -33,7 +33,8 @@ type transfer struct {
 	onExisting existingRecordsPolicy
 	advice     string // what to do about an existing topic that cannot be used
 
-	summary sourceSummary // set by scanSource
+	summary   sourceSummary // set by scanSource
+	rejection error         // why the target would not create the topic, or has not
 
 	// Set by check.
 	exists     bool
@@ -155,27 +156,22 @@ func (t *transfer) checkExistingRecords(ctx context.Context, target *Cluster) er
 	return nil
 }
 
-// initialReport returns the report of a transfer that has done nothing yet.
+// initialReport returns the report of a transfer that has written no record yet.
 func (t *transfer) initialReport() TopicReport {
-	report := TopicReport{Topic: t.Name, Partitions: t.Partitions, WithRecords: t.source != nil, Retention: t.retention}
+	report := TopicReport{Topic: t.Name, Partitions: t.Partitions, Created: !t.exists && t.rejection == nil,
+		WithRecords: t.source != nil, Retention: t.retention}
 	for _, n := range t.present {
 		report.Present += n
 	}
 	return report
 }
 
-// execute creates the topic and writes its records. The report has the offsets that its groups are to get. isInterleaved says that
+// execute writes the records, after Cluster.createLacking. The report has the offsets that its groups are to get. isInterleaved says that
 // other producers wrote between the records.
 func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicReport, isInterleaved bool, err error) {
 	report = t.initialReport()
-	if !t.exists {
-		if err := target.createTopic(ctx, &t.Topic, t.settingsWith(t.retention, t.raised)); err != nil {
-			return report, false, err
-		}
-		report.Created = true
-	}
-	if t.source == nil {
-		return report, false, nil
+	if t.rejection != nil || t.source == nil {
+		return report, false, t.rejection
 	}
 	bases, err := t.baseOffsets(ctx, target)
 	if err != nil {
@@ -270,25 +266,56 @@ func (t *Topic) settingsWith(replaced ...map[string]string) map[string]string {
 	return settings
 }
 
-// createTopic creates a topic with the given settings in place of its own.
-func (c *Cluster) createTopic(ctx context.Context, t *Topic, settings map[string]string) error {
-	topic := &ops.NewTopic{Name: t.Name, Partitions: t.Partitions, Replicas: t.Replicas}
+// asNewTopic returns the request for the topic, with some of its own settings replaced or added.
+func (t *Topic) asNewTopic(replaced ...map[string]string) *ops.NewTopic {
+	topic, settings := &ops.NewTopic{Name: t.Name, Partitions: t.Partitions, Replicas: t.Replicas}, t.settingsWith(replaced...)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		topic.Configs = append(topic.Configs, [2]string{key, settings[key]})
 	}
-	return c.change(ctx, func(ctx context.Context, client ops.Client) []error {
-		return ops.CreateTopics(ctx, client, []*ops.NewTopic{topic}, false)
-	})
+	return topic
 }
 
-// previewTopic asks whether createTopic would succeed, and returns the settings in force. Brokers before 2.4 do not report their defaults.
-func (c *Cluster) previewTopic(ctx context.Context, t *Topic, settings map[string]string) (map[string]string, error) {
+// createTopics creates topics, or with validateOnly asks whether that would succeed. It returns the error of each one by its name.
+//
+// It sends one request. A broker takes those of a connection one after another, and waits for the controller in each.
+func (c *Cluster) createTopics(ctx context.Context, validateOnly bool, topics ...*ops.NewTopic) map[string]error {
+	if len(topics) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	reported, err := c.admin().PreviewTopic(ctx, t.Name, t.Partitions, t.Replicas, settings)
-	inForce := maps.Clone(settings)
-	maps.Copy(inForce, reported)
-	return inForce, err
+	byName := map[string]error{}
+	for i, err := range ops.CreateTopics(ctx, c.admin().AsClient(), topics, validateOnly) {
+		byName[topics[i].Name] = err
+	}
+	return byName
+}
+
+// previewTopics asks whether the cluster would create those topics of a set that it lacks, and sets their settings and rejections.
+func (c *Cluster) previewTopics(ctx context.Context, set []*transfer, there kadm.TopicDetails) {
+	lacking := slices.DeleteFunc(slices.Clone(set), func(t *transfer) bool { return there[t.Name].Topic != "" })
+	var topics []*ops.NewTopic
+	for _, t := range lacking {
+		topics = append(topics, t.asNewTopic())
+	}
+	rejections := c.createTopics(ctx, true, topics...)
+	for i, t := range lacking {
+		t.settings, t.rejection = t.settingsWith(topics[i].Effective), rejections[t.Name] // brokers before 2.4 report no defaults
+	}
+}
+
+// createLacking creates those topics of a set that the cluster has lacked at the check, and sets their rejections.
+func (c *Cluster) createLacking(ctx context.Context, set []*transfer) {
+	var topics []*ops.NewTopic
+	for _, t := range set {
+		if !t.exists {
+			topics = append(topics, t.asNewTopic(t.retention, t.raised))
+		}
+	}
+	rejections := c.createTopics(ctx, false, topics...)
+	for _, t := range set {
+		t.rejection = rejections[t.Name]
+	}
 }
 
 // topicSettings returns the settings that are in force for a topic, once the given defaults for all brokers are set.

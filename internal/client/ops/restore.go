@@ -19,17 +19,6 @@ import (
 
 // This file has the requests that only a restore or a copy sends. They make no checks: what has existed in the source is accepted.
 
-// PreviewTopic asks whether the cluster would create a topic, and returns the settings that it would have, with the defaults. Brokers
-// before 2.4 report none.
-func (a *Admin) PreviewTopic(ctx context.Context, name string, partitions int32, replicas int16, own map[string]string) (map[string]string, error) {
-	t := &NewTopic{Name: name, Partitions: partitions, Replicas: replicas}
-	for key, value := range own {
-		t.Configs = append(t.Configs, [2]string{key, value})
-	}
-	errs := CreateTopics(ctx, a.AsClient(), []*NewTopic{t}, true)
-	return t.Effective, errs[0]
-}
-
 // CommitWithMetadata commits offsets for a group without members. Unlike a reset, it keeps the metadata that the group's consumers
 // have stored with them.
 func (a *Admin) CommitWithMetadata(ctx context.Context, group string, offsets kadm.Offsets) error {
