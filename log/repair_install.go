@@ -201,6 +201,12 @@ func (w *segmentRewrite) rewrite(c cut) error {
 	if err == nil && staysBefore {
 		err = w.keep(c, c.start, c.end, false)
 	}
+	// The offsets before the copy may still be missing. Inside a segment they would pass for a gap if the list of damage were lost. At a
+	// segment's end, the name of the next one shows them.
+	followsHole := w.next < w.from && len(w.log.withoutHoles([]OffsetRange{{w.from - 1, w.from}})) == 0
+	if err == nil && followsHole && !staysBefore && w.size > 0 {
+		err = w.beginSegment(w.from)
+	}
 	if err == nil {
 		err = w.addCopy(c)
 	}

@@ -294,3 +294,28 @@ func TestTruncationNeedsNoIndexFiles(t *testing.T) {
 		t.Errorf("a search by time finds %+v, %v", found, err)
 	}
 }
+
+func TestRestOfAPartlyRepairedLossIsFoundWithoutTheListOfDamage(t *testing.T) {
+	batches := plainBatches(t, 18)
+	source := newRepairedReplica(t, false, batches...)
+	for _, repaired := range []OffsetRange{{6, 8}, {7, 10}} {
+		for _, lose := range []func(*repairedReplica){
+			func(r *repairedReplica) { r.remove(5, segmentSuffixes...) },
+			func(r *repairedReplica) { r.rewrite(5, func([]byte) []byte { return nil }) },
+		} {
+			r := newRepairedReplica(t, false, batches...)
+			mustClose(t, r.manager)
+			lose(r)
+			r.start(r.fsys.disk.AfterKill(), "boot-1")
+			if _, err := r.ReadLocal(5, 1, UpToLogEnd, true); !errors.Is(err, ErrDamaged) {
+				t.Fatal(err)
+			}
+			noError(t, r.repairFrom(source, repaired))
+			mustClose(t, r.manager)
+			noError(t, r.fsys.disk.Remove(r.Dir()+"/damaged-offsets"))
+			r.start(r.fsys.disk.AfterKill(), "boot-1")
+			r.repairAll(source)
+			r.want(batches...)
+		}
+	}
+}
