@@ -33,7 +33,8 @@ type Damage struct {
 	// IsMissing says that the batches are gone and have left no bad bytes, as when a segment's file was removed. In a compacted log,
 	// only this entry distinguishes such a loss from a gap that compaction has left.
 	IsMissing bool `json:"missing,omitempty"`
-	// MayLackAborts says that the transaction index was rebuilt without these batches. See undecided_txns.go and [Log.InspectLosses].
+	// MayLackAborts says that the transaction index was rebuilt without these batches, or may be lost with their segment. See
+	// undecided_txns.go and [Log.InspectLosses].
 	MayLackAborts bool `json:"mayLackAborts,omitempty"`
 }
 
@@ -155,6 +156,11 @@ func (l *Log) AcceptedLosses() []OffsetRange {
 // the list could not be stored: the damage is known until the process exits, and the next change tries to store it again.
 func (l *Log) noteDamage(d Damage) error {
 	d.Partition, d.Found = l.partition, l.manager.opts.Now()
+	// Bad bytes at the end of a segment hide whether the next one is lost, with the index of its aborts.
+	if segments := l.segments.Load(); segments != nil && !d.IsMissing {
+		i := segments.floor(d.To)
+		d.MayLackAborts = i >= 0 && (*segments)[i].baseOffset == d.To
+	}
 	return l.changeDamage(func(list damageList) damageList {
 		fresh := []Damage{d}
 		for _, known := range list.Damaged {

@@ -189,6 +189,13 @@ func (r *logLoad) noteHole(s *segment, from, to int64, cause error) error {
 	if d.From >= d.To {
 		return nil
 	}
+	// A marker may have been damaged before its segment was lost. Its entry in the list stays as it is, so it must get that doubt too.
+	lacksDoubt := func(known Damage) bool { return !known.mayLackAborts() && known.From < to && from < known.To }
+	if d.IsMissing && slices.ContainsFunc(r.log.Damage(), lacksDoubt) {
+		if err := r.log.doubtAbortsIn(from, to); err != nil {
+			return err
+		}
+	}
 	return r.log.noteDamage(d)
 }
 

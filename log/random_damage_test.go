@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -28,13 +29,30 @@ func TestRandomDamageIsRepaired(t *testing.T) {
 	}
 }
 
+// A change of the histories gives these seeds others.
+func TestRandomDamageThatOnceFailed(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a repair that settles nothing must keep the entry of a damaged marker": 13956,
+		"a lost segment behind an unreadable one has an abort marker":           5652,
+		"a partial repair leaves offsets without bytes behind itself":           5618,
+		"the repair of an abort marker passes earlier damage":                   9466,
+		"the rebuild of an index passes the damage of an earlier segment":       16061,
+		"the index of a later segment has joined two transactions":              8893,
+	} {
+		t.Run(name, func(t *testing.T) { newDamageHistory(t, seed).run() })
+	}
+}
+
 type damageHistory struct {
 	t               *testing.T
 	random          *rand.Rand
 	replica, source *repairedReplica
 	batches         [][]byte
 	offsets         []int64 // at which the batches begin, and the log end offset
+	isAborted       map[int]bool
+	isCompacted     bool
 	hasWrongEpoch   bool
+	needsList       bool // only the list of damage shows that a repair has not corrected the transaction indexes
 
 	// No checksum covers a base offset. A wrong one among three faults can pass for a gap, so a history has either such faults or many.
 	movesOffsets bool
@@ -42,29 +60,53 @@ type damageHistory struct {
 }
 
 func newDamageHistory(t *testing.T, seed uint64) *damageHistory {
-	h := &damageHistory{t: t, random: rand.New(rand.NewPCG(seed, 0)), offsets: []int64{0}}
+	h := &damageHistory{t: t, random: rand.New(rand.NewPCG(seed, 0)), offsets: []int64{0}, isAborted: map[int]bool{}}
 	h.movesOffsets = h.random.IntN(2) == 0
-	maxRecords := 1 + h.random.IntN(2)
-	for i := range 16 {
-		base := h.offsets[i]
+	h.isCompacted = !h.movesOffsets && h.random.IntN(3) == 0
+	maxRecords, hasTransactions := 1+h.random.IntN(2), h.random.IntN(2) == 0
+	var open [2][]int // the batches of each producer's transaction
+	var sequences [2]int32
+	for i := 0; i < 16 || len(open[0])+len(open[1]) > 0; i++ {
+		base, epoch, p := h.offsets[i], int32(i/7), h.random.IntN(2)
 		records := make([]protocol.Record, 1+h.random.IntN(maxRecords))
 		for k := range records {
-			records[k] = protocol.Record{Value: []byte{byte(i), byte(k)}, Timestamp: 1000 + base}
+			records[k] = protocol.Record{Key: []byte{byte(i), byte(k)}, Timestamp: 1000 + base}
 		}
-		b, err := protocol.AppendBatch(nil, protocol.BatchOptions{BaseOffset: base, LeaderEpoch: int32(i / 7)}, records...)
+		opts := protocol.BatchOptions{BaseOffset: base, LeaderEpoch: epoch}
+		if len(open[p]) > 0 && (i >= 16 || h.random.IntN(2) == 0) {
+			commits := h.random.IntN(2) == 0
+			for _, earlier := range open[p] {
+				h.isAborted[earlier] = !commits
+			}
+			marker := protocol.AppendEndTxnBatch(nil, int64(p), 0, 1000+base, protocol.EndTxnMarker{Commit: commits})
+			binary.BigEndian.PutUint64(marker, uint64(base))
+			binary.BigEndian.PutUint32(marker[12:], uint32(epoch))
+			h.batches, h.offsets, open[p] = append(h.batches, marker), append(h.offsets, base+1), nil
+			continue
+		}
+		if hasTransactions && i < 16 {
+			opts.Producer, opts.Transactional = &protocol.Producer{ID: int64(p), BaseSequence: sequences[p]}, true
+			open[p], sequences[p] = append(open[p], i), sequences[p]+int32(len(records))
+		}
+		b, err := protocol.AppendBatch(nil, opts, records...)
 		noError(t, err)
 		h.batches, h.offsets = append(h.batches, b), append(h.offsets, base+int64(len(records)))
 	}
-	h.replica, h.source = newRepairedReplica(t, false, h.batches...), newRepairedReplica(t, false, h.batches...)
+	h.replica, h.source = newRepairedReplica(t, h.isCompacted, h.batches...), newRepairedReplica(t, h.isCompacted, h.batches...)
 	noError(t, h.replica.location.Load().dir.recoveryPoints.write())
 	return h
 }
 
 func (h *damageHistory) run() {
 	r, favorite := h.replica, h.random.Int64N(h.offsets[len(h.batches)])
-	for round := range 1 + h.random.IntN(3) {
+	rounds, hasDied := 1+h.random.IntN(3), false
+	for round := range rounds {
 		segments, disk, boot := *r.segments.Load(), r.fsys.disk, r.manager.opts.BootID
-		switch h.random.IntN(3) {
+		ending := h.random.IntN(3)
+		if hasDied {
+			ending, hasDied = 1+h.random.IntN(2), false
+		}
+		switch ending {
 		case 0:
 			h.t.Log("clean stop")
 			mustClose(h.t, r.manager)
@@ -85,23 +127,32 @@ func (h *damageHistory) run() {
 				h.injure(segments[i].baseOffset, segments[i+1].baseOffset)
 			}
 		}
+		if h.random.IntN(3) == 0 {
+			h.loseSideFile()
+		}
 		r.start(r.fsys.disk, boot)
 		h.t.Log("start with the holes", holesOf(r.Log))
 		for range h.random.IntN(6) {
 			h.read(h.random.IntN(len(h.batches)))
 			if h.random.IntN(2) == 0 {
-				h.repairOne()
+				h.repairOne(h.random.IntN(2) == 0)
 			}
+		}
+		if round < rounds-1 && len(r.Damage()) > 0 && h.random.IntN(3) == 0 {
+			r.fsys.dieAfter(1 + h.random.IntN(30))
+			hole := holesOf(r.Log)[0]
+			h.t.Logf("interrupted repair of %v: %v", hole, r.repairFrom(h.source, hole))
+			hasDied, h.needsList = true, true
 		}
 	}
 	for i, repairs := 0, 0; i < len(h.batches); {
 		switch {
 		case h.read(i):
 			i++
-		case repairs > 20:
+		case repairs > 40:
 			h.t.Fatalf("the repairs do not end: %+v", r.Damage())
 		default:
-			h.repairOne()
+			h.repairOne(false)
 			repairs++
 		}
 	}
@@ -178,11 +229,27 @@ func (h *damageHistory) injure(base, end int64) {
 	f.Sync()
 }
 
+// loseSideFile removes a file of the log that has no records. The leader epochs stay: they are the only evidence of some other losses.
+func (h *damageHistory) loseSideFile() {
+	r := h.replica
+	entries, err := r.fsys.disk.ReadDir(r.Dir())
+	noError(h.t, err)
+	name := entries[h.random.IntN(len(entries))].Name()
+	if h.random.IntN(2) == 0 {
+		name = damageFileName
+	}
+	isEvidence := name == "leader-epoch-checkpoint" || (name == damageFileName && h.needsList)
+	if !strings.HasSuffix(name, logSuffix) && !isEvidence && r.fsys.disk.Remove(r.Dir()+"/"+name) == nil {
+		h.t.Log(name, "removed")
+		r.fsys.disk.SyncNames()
+	}
+}
+
 // read reads from batch i on, and reports whether that has succeeded.
 func (h *damageHistory) read(i int) bool {
 	offset := h.offsets[i] + h.random.Int64N(h.offsets[i+1]-h.offsets[i])
-	data, err := h.replica.ReadLocal(offset, 1+200*h.random.IntN(3), UpToLogEnd, true)
-	if errors.Is(err, ErrDamaged) {
+	data, err := h.replica.ReadLocal(offset, 1+200*h.random.IntN(3), UpToLastStable, true)
+	if errors.Is(err, ErrDamaged) || (err == nil && data.Region.Size() == 0 && len(h.replica.Damage()) > 0) {
 		h.t.Logf("read at %d: %v", offset, err)
 		return false
 	}
@@ -194,18 +261,39 @@ func (h *damageHistory) read(i int) bool {
 	if len(got) < len(h.batches[i]) || !bytes.HasPrefix(slices.Concat(h.batches[i:]...), got) {
 		h.t.Fatalf("a read at %d returns %s; the log has %s", offset, h.describe(got), h.describe(h.replica.stored()))
 	}
+	// A consumer takes a transaction for aborted from its first offset up to the producer's next abort marker.
+	aborts, isAborting := data.AbortedTransactions, map[int64]bool{}
+	for ; len(got) > 0; got, i = got[len(h.batches[i]):], i+1 {
+		b, err := protocol.ParseRecordBatch(got)
+		noError(h.t, err)
+		aborts = slices.DeleteFunc(aborts, func(a AbortedTransaction) bool {
+			isAborting[a.ProducerID] = isAborting[a.ProducerID] || a.FirstOffset <= b.LastOffset()
+			return a.FirstOffset <= b.LastOffset()
+		})
+		if b.IsControl() {
+			isAborting[b.ProducerID] = isAborting[b.ProducerID] && h.batches[i][protocol.BatchOverhead+8] != 0
+		} else if isAborting[b.ProducerID] != h.isAborted[i] {
+			h.t.Fatalf("after a read at %d, the batch at %d counts as aborted: %v", offset, b.BaseOffset, !h.isAborted[i])
+		}
+	}
 	return true
 }
 
-func (h *damageHistory) repairOne() {
+// repairOne repairs a hole, or some of its batches as if the source lacked the others.
+func (h *damageHistory) repairOne(isPartial bool) {
 	holes := holesOf(h.replica.Log)
 	if len(holes) == 0 {
 		return
 	}
 	hole := holes[h.random.IntN(len(holes))]
+	if first, last := slices.Index(h.offsets, hole.From), slices.Index(h.offsets, hole.To); isPartial && first >= 0 && last > first {
+		first += h.random.IntN(last - first)
+		hole = OffsetRange{h.offsets[first], h.offsets[first+1+h.random.IntN(last-first)]}
+	}
 	err := h.replica.repairFrom(h.source, hole)
 	h.t.Logf("repair of %v: %v", hole, err)
-	if !errors.Is(err, ErrRepairOutdated) {
+	h.needsList = h.needsList || errors.Is(err, ErrTxnUndecided)
+	if !errors.Is(err, ErrRepairOutdated) && !errors.Is(err, ErrTxnUndecided) {
 		noError(h.t, err)
 	}
 }

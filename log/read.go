@@ -129,6 +129,7 @@ func (l *Log) read(q readRequest) (FetchData, error) {
 	// Read up to the next range that is damaged or given up. If there is no batch before it, fail or go on behind it.
 	for list := l.damage.Load(); q.offset < limit; {
 		barrier, damage := list.firstFrom(q.offset)
+		undecided := l.undecided.Load()
 		if upTo == UpToLastStable {
 			first, cause, err := l.firstUndecided(list, q.offset)
 			if err != nil {
@@ -149,7 +150,7 @@ func (l *Log) read(q readRequest) (FetchData, error) {
 				// A transaction whose abort marker was given up must not be listed behind that marker. The consumer would never see the
 				// marker, and would skip the producer's later records too. So the search begins at q.offset.
 				data.AbortedTransactions, err = l.abortedBetween(segments, i, q.offset, r.nextOffset)
-				if err == nil && l.damage.Load() != list {
+				if err == nil && (l.damage.Load() != list || l.undecided.Load() != undecided) {
 					err = errSegmentGone // an index may have been rebuilt without batches that the old list has as intact
 				}
 				if err != nil {

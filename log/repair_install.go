@@ -213,6 +213,9 @@ func (w *segmentRewrite) rewrite(c cut) error {
 	if err == nil && staysAfter {
 		err = w.keep(c, c.start, c.end, false)
 	}
+	if err == nil && staysBefore && c.span.To > w.to && c.end < c.size && w.size > 0 { // the same for the offsets behind the copy
+		err = w.beginSegment(c.span.To)
+	}
 	if err == nil {
 		err = w.keep(c, c.end, c.size, true)
 	}

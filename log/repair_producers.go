@@ -24,6 +24,7 @@ type producerReplay struct {
 	// isPartial says that the replay has passed other damage or an accepted loss. It may then add aborted transactions that the indexes
 	// lack, but knows too little to change anything else.
 	isPartial bool
+	isDoubted bool // the indexes may lack aborts, and the replay is to add them
 	// undecided has the producers of the transactions with a batch in the copy, until the replay reaches their markers. The batch may be one
 	// that compaction had removed here, and then the entry of its abort is gone too. No snapshot shows that, because it has the transaction
 	// open in either case. If the replay ended before the marker, consumers would take the aborted records for committed ones.
@@ -101,9 +102,13 @@ func (r *replacement) firstTxnWithoutMarker() (int64, error) {
 func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error) {
 	l := r.log
 	p, err := r.beginReplay()
-	if err == nil && !isDoubted && p.isRepeatedByNextRepair() {
+	if err != nil {
+		return 0, err
+	}
+	if !isDoubted && p.isRepeatedByNextRepair() {
 		return r.to, nil
 	}
+	p.isDoubted = isDoubted
 	for isDone := false; err == nil && !isDone; {
 		// The batches are read without the lock, up to the next snapshot.
 		from, end := p.offset, l.LogEndOffset()
@@ -117,7 +122,7 @@ func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error
 		}
 		isAtEnd := p.offset >= end && !slices.Contains(snapshots, end)
 		err = r.whileUnchanged(func() (err error) {
-			isDone, err = p.correctLocked(s, from, isAtEnd, isDoubted)
+			isDone, err = p.correctLocked(s, from, isAtEnd)
 			return err
 		})
 	}
@@ -136,7 +141,7 @@ func (p *producerReplay) isRepeatedByNextRepair() bool {
 
 // correctLocked corrects what the log has derived from the offsets between from and p.offset, which are in the segment s. If isAtEnd is set,
 // the replay has reached what was the log end offset a moment ago.
-func (p *producerReplay) correctLocked(s *segment, from int64, isAtEnd, isDoubted bool) (isDone bool, err error) {
+func (p *producerReplay) correctLocked(s *segment, from int64, isAtEnd bool) (isDone bool, err error) {
 	l := p.log
 	live, err := l.producersLocked()
 	if err != nil {
@@ -151,7 +156,7 @@ func (p *producerReplay) correctLocked(s *segment, from int64, isAtEnd, isDoubte
 		return false, err
 	}
 	isAtEnd = p.offset >= l.LogEndOffset()
-	hasPassedCopy := p.offset >= p.to && (!isDoubted || len(p.undecided) == 0)
+	hasPassedCopy := p.offset >= p.to && (!p.isDoubted || len(p.undecided) == 0)
 	if p.isPartial {
 		return isAtEnd || hasPassedCopy, nil
 	}
@@ -175,7 +180,7 @@ func (p *producerReplay) correctLocked(s *segment, from int64, isAtEnd, isDoubte
 		wasPassed := unreplayed != nil && unreplayed.From < p.to && p.from < unreplayed.To
 		return isRight && hasPassedCopy && !isNearEnd && !wasPassed, err
 	}
-	if isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {
+	if p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {
 		p.state.SetSnapshots(live.Snapshots())
 		p.state.OnLogStart(l.LocalStartOffset())
 		l.producers = p.state
@@ -274,9 +279,17 @@ func (p *producerReplay) skipTo(s *segment, next, following int64, hasBadBytes b
 	}
 	if i >= 0 {
 		p.firstDamage = min(p.firstDamage, damage[i].From)
+		hasOpenTxn := false
 		for _, each := range p.state.ActiveProducers() {
+			hasOpenTxn = hasOpenTxn || each.TxnStartOffset >= 0
 			if p.undecided[each.ProducerID] && each.TxnStartOffset >= 0 {
 				p.openAtDamage = min(p.openAtDamage, each.TxnStartOffset)
+			}
+		}
+		// The replay forgets these transactions here. If the copy has the abort marker of one, no index gets its first offset.
+		if hasOpenTxn && p.isDoubted {
+			if err := l.doubtAbortsIn(gap.From, gap.To); err != nil {
+				return err
 			}
 		}
 	}

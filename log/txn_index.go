@@ -101,8 +101,12 @@ func (l *Log) rebuildTxnIndex(s *segment, x *index.Txn) error {
 		return err
 	}
 	damage := l.damage.Load()
-	_, aborted, err := l.replayTxns(s.baseOffset, end)
+	replayed, err := l.replayTxns(s.baseOffset, end)
 	if err != nil {
+		return err
+	}
+	// Without a snapshot at the segment's beginning, the replay has passed the damage of earlier segments too.
+	if err := l.doubtAbortsIn(replayed.from, end); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -111,7 +115,8 @@ func (l *Log) rebuildTxnIndex(s *segment, x *index.Txn) error {
 	if l.Err() != nil || l.isSegmentGone(s) || s.txnIndex.Load() != x || hasGrown || l.truncations.Load() != truncations || l.damage.Load() != damage {
 		return errSegmentGone
 	}
-	return l.replaceTxnIndexLocked(s, slices.DeleteFunc(aborted, func(t AbortedTxn) bool { return t.LastOffset < s.baseOffset }))
+	l.undecided.Store(nil) // an entry that has outlasted its marker is lost now, and decides its transaction no longer
+	return l.replaceTxnIndexLocked(s, slices.DeleteFunc(replayed.aborted, func(t AbortedTxn) bool { return t.LastOffset < s.baseOffset }))
 }
 
 // beginTxnIndexRebuild returns the offset at which s ends, or -1 if its index needs no rebuild after all. It rolls an active segment, so
@@ -166,7 +171,7 @@ func (l *Log) clearIntact(intact OffsetRange) error {
 	l.txnReplayMu.Lock()
 	defer l.txnReplayMu.Unlock()
 	for _, d := range l.Damage() {
-		if d.MayLackAborts && d.From < intact.To && intact.From < d.To {
+		if d.MayLackAborts && max(d.From, intact.From) < min(d.To, intact.To) {
 			if err := l.expireTxnIndexes(d); err != nil {
 				return err
 			}
@@ -175,12 +180,25 @@ func (l *Log) clearIntact(intact OffsetRange) error {
 	return l.clearDamage(intact.From, intact.To)
 }
 
+// expireTxnIndexes marks the indexes that may have been rebuilt without the batches of d. Up to the next snapshot, that of a later segment
+// can have joined a transaction whose commit marker was in d with the producer's next one.
 func (l *Log) expireTxnIndexes(d Damage) error {
 	l.mu.Lock()
+	live, err := l.producersLocked()
+	if err != nil {
+		l.mu.Unlock()
+		return err
+	}
 	segments := *l.segments.Load()
-	for _, s := range segments[max(0, segments.floor(d.From)) : segments.floor(d.To-1)+1] {
-		s.txnIndex.CompareAndSwap(nil, index.OpenTxn(l.fs(), s.path(l.Dir(), txnIndexSuffix)))
-		s.txnIndex.Load().MarkCorrupt()
+	for _, s := range segments[max(0, segments.floor(d.From)):] {
+		if s.baseOffset < d.To {
+			s.txnIndex.CompareAndSwap(nil, index.OpenTxn(l.fs(), s.path(l.Dir(), txnIndexSuffix)))
+		} else if slices.Contains(live.Snapshots(), s.baseOffset) {
+			break
+		}
+		if x := s.txnIndex.Load(); x != nil {
+			x.MarkCorrupt()
+		}
 	}
 	l.mu.Unlock()
 	return l.location.Load().dir.recoveryPoints.write()
@@ -195,12 +213,19 @@ func (c *abortCollector) AppendAbortedTxn(t AbortedTxn) error {
 	return nil
 }
 
-// replayTxns follows the transactions from the last snapshot at or below the offset from, up to the offset end. It returns the state at
-// end, and the aborts on the way. It verifies the batches, and passes over those that are damaged.
-func (l *Log) replayTxns(from, end int64) (*producer.StateManager, []AbortedTxn, error) {
+// txnReplay is the result of [Log.replayTxns].
+type txnReplay struct {
+	from    int64                  // the offset at which it has begun
+	state   *producer.StateManager // at its end
+	aborted abortCollector
+}
+
+// replayTxns follows the transactions from the last snapshot at or below the offset from, up to the offset end. It verifies the batches,
+// and passes over those that are damaged.
+func (l *Log) replayTxns(from, end int64) (*txnReplay, error) {
 	state, offset := l.newProducerState(), l.LocalStartOffset()
 	if err := state.ListSnapshots(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	for _, at := range slices.Backward(state.Snapshots()) {
 		if offset <= at && at <= from && state.LoadSnapshot(at, l.manager.historyLimit()) == nil {
@@ -209,9 +234,9 @@ func (l *Log) replayTxns(from, end int64) (*producer.StateManager, []AbortedTxn,
 		}
 	}
 	if err := state.CloseVanishedTxns(l.mayHaveBatchOf); err != nil && !isCorruptBatch(err) && !errors.Is(err, ErrDamaged) {
-		return nil, nil, err
+		return nil, err
 	}
-	var aborted abortCollector
+	replay := &txnReplay{from: offset, state: state}
 	apply := func(batch []byte) error {
 		h, err := protocol.ParseRecordBatch(batch)
 		switch {
@@ -227,7 +252,7 @@ func (l *Log) replayTxns(from, end int64) (*producer.StateManager, []AbortedTxn,
 		if _, _, err := state.Prepare(OriginReplication, &h, batch); err != nil {
 			return err
 		}
-		err = state.Commit(h.NextOffset(), &aborted)
+		err = state.Commit(h.NextOffset(), &replay.aborted)
 		state.OnHighWatermark(h.NextOffset())
 		return err
 	}
@@ -238,8 +263,8 @@ func (l *Log) replayTxns(from, end int64) (*producer.StateManager, []AbortedTxn,
 		} else if err == nil || errors.Is(err, errStopScan) {
 			break
 		} else {
-			return nil, nil, err
+			return nil, err
 		}
 	}
-	return state, aborted, nil
+	return replay, nil
 }

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -215,5 +216,25 @@ func TestRepairOfOneMarkerLeavesNoJoinedTransaction(t *testing.T) {
 	data.Region.Release()
 	if err != nil || data.NextOffset != 2 || len(data.AbortedTransactions) > 0 {
 		t.Errorf("the committed transaction is read up to %d, with the aborts %v: %v", data.NextOffset, data.AbortedTransactions, err)
+	}
+}
+
+func TestTransactionIsUndecidedWhenTheSegmentOfItsDamagedMarkerIsLost(t *testing.T) {
+	batches := plainBatches(t, 12)
+	batches[4], batches[6] = transactionalBatch(t, 4, 7, 0), markerAt(6, 7, false)
+	binary.BigEndian.PutUint32(batches[6][12:], 0) // the leader epoch
+	r := newRepairedReplica(t, false, batches...)
+	r.flip(6, protocol.BatchOverhead+5)
+	mustClose(t, r.manager)
+	r.remove(5, logSuffix)
+	r.start(r.fsys.disk.AfterKill(), "boot-1")
+	source := newRepairedReplica(t, false, batches...)
+	for _, hole := range []OffsetRange{{5, 6}, {7, 10}} {
+		if err := r.repairFrom(source, hole); !errors.Is(err, ErrTxnUndecided) {
+			noError(t, err)
+		}
+	}
+	if data, err := r.ReadLocal(4, 1, UpToLastStable, true); err == nil && len(data.AbortedTransactions) == 0 {
+		t.Errorf("the aborted record is served as a committed one, with the damage %+v", r.Damage())
 	}
 }

@@ -64,11 +64,11 @@ func (l *Log) findUndecidedTxns(list *damageList) (*undecidedTxns, error) {
 		if !d.mayLackAborts() {
 			continue
 		}
-		state, _, err := l.replayTxns(d.From, d.From)
+		replayed, err := l.replayTxns(d.From, d.From)
 		if err != nil {
 			return nil, err
 		}
-		for _, p := range state.ActiveProducers() {
+		for _, p := range replayed.state.ActiveProducers() {
 			isAborted := slices.ContainsFunc(listed[i], func(t AbortedTxn) bool { return t.ProducerID == p.ProducerID && t.LastOffset < d.To })
 			if p.TxnStartOffset >= 0 && !isAborted {
 				found.from[i] = min(found.from[i], p.TxnStartOffset)
@@ -83,7 +83,7 @@ func (l *Log) findUndecidedTxns(list *damageList) (*undecidedTxns, error) {
 // transaction, the error is a [DamageError].
 func (l *Log) AbortedTxnsIn(from, to int64) ([]AbortedTxn, error) {
 	for {
-		seen, list := l.captureReaderView(), l.damage.Load()
+		seen, list, undecided := l.captureReaderView(), l.damage.Load(), l.undecided.Load()
 		first, damage, err := l.firstUndecided(list, from)
 		if err == nil && first < to {
 			return nil, damage
@@ -93,7 +93,7 @@ func (l *Log) AbortedTxnsIn(from, to int64) ([]AbortedTxn, error) {
 			segments := *seen.segments
 			txns, err = l.collectAborted(segments[max(0, segments.floor(from)):], from, to)
 		}
-		if err == nil && l.damage.Load() != list {
+		if err == nil && (l.damage.Load() != list || l.undecided.Load() != undecided) {
 			continue
 		}
 		if err == nil || !l.changedSince(seen, err) {
