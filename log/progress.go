@@ -3,6 +3,7 @@ package log
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"maps"
 	"math"
@@ -235,7 +236,7 @@ func (p *progressFile) markFailed() {
 
 // restart replaces the notes of an earlier process, and a mark of failure, when all logs have been checked and synced. An old
 // note can describe batches that recovery has removed, and would be taken for a note about the next ones. If the new file
-// cannot be written, the old one is removed, and the next start trusts no log above its recovery point.
+// cannot be written, the old notes are dropped, and the next start trusts no log above its recovery point.
 func (p *progressFile) restart(logs []*Log) error {
 	p.mu.Lock()
 	p.failed = false
@@ -243,8 +244,12 @@ func (p *progressFile) restart(logs []*Log) error {
 	if p.rewrite(logs) == nil {
 		return nil
 	}
-	info, err := p.fs.Stat(p.path)
-	return p.close(err != nil || !info.IsDir()) // a directory holds no notes
+	if info, err := p.fs.Stat(p.path); err == nil && info.IsDir() { // a directory holds no notes
+		return p.close(false)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.dropNotesLocked()
 }
 
 // keepNote stores a note that is then written at the beginning of each new progress file. It is called during startup for a log
@@ -345,7 +350,7 @@ func (p *progressFile) needsRewrite() bool {
 
 // invalidateNote makes the next start check all of the log above its recovery point. It is called with Log.truncating set.
 //
-// If the disk is full, it removes the file, and the next start trusts no log above its recovery point. The next note
+// If the disk is full, it drops all notes, and the next start trusts no log above its recovery point. The next note
 // begins a new file. Otherwise no topic could be deleted on a full disk to make room.
 func (p *progressFile) invalidateNote(l *Log) error {
 	if p.bootID == "" {
@@ -366,7 +371,7 @@ func (p *progressFile) invalidateNote(l *Log) error {
 		err = p.appendLocked()
 	}
 	if vfs.IsDiskFull(err) {
-		return p.removeLocked()
+		return p.dropNotesLocked()
 	}
 	return err
 }
@@ -380,9 +385,28 @@ func (p *progressFile) sync() error {
 	}
 	err := p.file.Sync()
 	if vfs.IsDiskFull(err) {
-		return p.removeLocked()
+		return p.dropNotesLocked()
 	}
 	return err
+}
+
+// dropNotesLocked needs no room on the disk. It keeps the header if it can: without it, the next start would take a kill for a power cut,
+// and cut a log off at damage. The kept notes ask for more checks than a header alone would, so with them the file has to go.
+func (p *progressFile) dropNotesLocked() error {
+	if p.file != nil {
+		_ = p.file.Close()
+		p.file = nil
+	}
+	if len(p.kept) == 0 {
+		if f, err := p.fs.OpenFile(p.path, os.O_RDWR, 0); err == nil {
+			truncateErr := f.Truncate(int64(len(p.header())))
+			syncErr := f.Sync()
+			if errors.Join(truncateErr, syncErr, f.Close()) == nil {
+				return nil
+			}
+		}
+	}
+	return p.removeLocked()
 }
 
 func (p *progressFile) removeLocked() error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -317,5 +318,41 @@ func TestRestOfAPartlyRepairedLossIsFoundWithoutTheListOfDamage(t *testing.T) {
 			r.repairAll(source)
 			r.want(batches...)
 		}
+	}
+}
+
+func TestEmptiedSegmentOfACompactedLogIsFoundAgainWithoutTheListOfDamage(t *testing.T) {
+	r := newRepairedReplica(t, true, plainBatches(t, 18)...)
+	r.allowGapsBelow(15)
+	mustClose(t, r.manager)
+	r.rewrite(5, func([]byte) []byte { return nil })
+	r.start(r.fsys.disk.AfterKill(), "boot-1")
+	mustClose(t, r.manager)
+	noError(t, r.fsys.disk.Remove(r.Dir()+"/"+damageFileName))
+	r.remove(5, indexSuffix, timeIndexSuffix)
+	r.start(r.fsys.disk.AfterKill(), "boot-1")
+	if holes := holesOf(r.Log); !slices.Equal(holes, []OffsetRange{{5, 10}}) {
+		t.Errorf("the holes are %v", holes)
+	}
+}
+
+// Without syncs, only the progress file shows that the page cache has survived, and so that a bad batch is no torn write.
+func TestStartOnAFullDiskDoesNotTurnAKillIntoAPowerCut(t *testing.T) {
+	batches := plainBatches(t, 18)
+	r := newRepairedReplica(t, false, batches[:2]...)
+	noError(t, r.location.Load().dir.recoveryPoints.write())
+	for _, b := range batches[2:] {
+		r.add(b)
+	}
+	noError(t, r.location.Load().dir.progress.rewrite([]*Log{r.Log}))
+
+	full := faultyOn(r.fsys.disk.AfterKill())
+	full.failAfter(1, 0, syscall.ENOSPC)
+	testManager(t, "/data", func(o *ManagerOptions) { o.FS, o.BootID, o.Config = full, "boot-1", r.cfg })
+	r.fsys = faultyOn(full.disk.AfterKill())
+	r.rewrite(5, func(b []byte) []byte { b[70] ^= 1; return b })
+	r.start(r.fsys.disk, "boot-1")
+	if end := r.LogEndOffset(); end != 18 {
+		t.Errorf("the log ends at %d", end)
 	}
 }

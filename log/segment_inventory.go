@@ -46,7 +46,16 @@ func (l *Log) appendInventory(entries []checkpoint.PartitionOffset, recoveryPoin
 	if l.isCompacting.Load() || l.SegmentCount() == 1 {
 		return entries
 	}
-	return appendInventoryEntries(entries, l.partition, l.segments.Load().inventory(min(l.denseOffset(), recoveryPoint)))
+	segments, limit := *l.segments.Load(), min(l.denseOffset(), recoveryPoint)
+	bases := segments.inventory(limit)
+	// A segment that damage has emptied stays listed until its repair. Otherwise only the list of damage would tell it from a gap.
+	for _, d := range l.Damage() {
+		if i := segments.floor(d.From); i >= 0 && d.From < limit && segments[i].baseOffset == d.From && segments[i].size.Load() == 0 {
+			bases = append(bases, d.From)
+		}
+	}
+	slices.Sort(bases)
+	return appendInventoryEntries(entries, l.partition, bases)
 }
 
 func appendInventoryEntries(entries []checkpoint.PartitionOffset, tp protocol.TopicPartition, sortedBases []int64) []checkpoint.PartitionOffset {
