@@ -73,8 +73,8 @@ var bugsOfSyncs = []plantedBug{
 var bugsOfDamage = []plantedBug{
 	{"repairs only from the first other replica", "", "replication/repair.go", "	return others", "	if BUG { return others[:1] }; return others"},
 	{"repairs no transaction index", "exactly-once", "log/repair_producers.go", "if slices.Equal(entries, listed) {", "if BUG || slices.Equal(entries, listed) {"},
-	{"repairs no producer state", "", "log/repair_producers.go", "if isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {",
-		"if !BUG && (isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete)) {"},
+	{"repairs no producer state", "", "log/repair_producers.go", "if p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {",
+		"if !BUG && (p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete)) {"},
 	{"drops the batches behind a repaired range", "compaction", "log/repair_install.go", "err = w.keep(c, c.end, c.size, true)",
 		"if !BUG { err = w.keep(c, c.end, c.size, true) }"},
 	{"takes the damage of a source for a gap", "", "log/repair_source.go", "			return Copy{}, nil",
