@@ -81,7 +81,7 @@ var kinds = []kind{
 	{name: "audit-names", pattern: ".audit.jsonl.names"},
 	{name: "salts", pattern: "__cluster_metadata-1/scram-salts"},
 	{name: "identity", pattern: "meta.properties", mayStop: true},
-	{name: "raft-state", pattern: "__cluster_metadata-1/meta.[01]"},
+	{name: "raft-state", pattern: "__cluster_metadata-1/meta.[01]", mayStop: true},
 	{name: "raft-log", pattern: "__cluster_metadata-1/*.log", mayStop: true},
 	{name: "raft-snapshot", pattern: "__cluster_metadata-1/snapshots/*/*", mayStop: true, provoke: (*trial).growMetadataLog},
 }
@@ -345,17 +345,17 @@ func (r *trial) checkLeads(ctx context.Context) error {
 
 // whileUp is [cluster.Cluster.WaitFor] with a running broker. If the broker has exited, it follows the recovery that its log names.
 func (r *trial) whileUp(k kind, what string, reached func(context.Context) error) error {
-	hasRecovered := false
+	recoveries := 0 // the start after a failed write may find the file unreadable, and stop again
 	return r.WaitFor(what, func(ctx context.Context) error {
 		select {
 		case <-r.broker.Done():
 		default:
 			return reached(ctx)
 		}
-		if !k.mayStop || hasRecovered {
+		if !k.mayStop || recoveries == 2 {
 			return testkit.Permanent(fmt.Errorf("the broker has exited: %w", r.broker.Err()))
 		}
-		hasRecovered = true
+		recoveries++
 		if err := r.followRecovery(); err != nil {
 			return testkit.Permanent(err)
 		}
@@ -377,6 +377,9 @@ func (r *trial) followRecovery() error {
 	case strings.Contains(text, identity) && strings.Contains(text, "remove that file"):
 		r.Logf("the broker has stopped for its identity, and loses that file")
 		return os.Remove(identity)
+	case strings.Contains(text, "the metadata log in") && strings.Contains(text, "cannot be written"):
+		r.Logf("the broker has stopped because a write of its Raft state has hit the bad range, and is started again")
+		return nil
 	}
 	return errors.New("the broker has exited, and names no recovery")
 }
