@@ -189,7 +189,8 @@ func (r *logLoad) noteHole(s *segment, from, to int64, cause error) error {
 	if d.From >= d.To {
 		return nil
 	}
-	// A marker may have been damaged before its segment was lost. Its entry in the list stays as it is, so it must get that doubt too.
+	// An abort marker may have been listed as damaged before its segment and its transaction index were lost. noteDamage leaves listed
+	// offsets as they are, so they get MayLackAborts here. Otherwise readers would take the transaction for a committed one.
 	lacksDoubt := func(known Damage) bool { return !known.mayLackAborts() && known.From < to && from < known.To }
 	if d.IsMissing && slices.ContainsFunc(r.log.Damage(), lacksDoubt) {
 		if err := r.log.doubtAbortsIn(from, to); err != nil {

@@ -213,7 +213,8 @@ func (w *segmentRewrite) rewrite(c cut) error {
 	if err == nil && staysAfter {
 		err = w.keep(c, c.start, c.end, false)
 	}
-	if err == nil && staysBefore && c.span.To > w.to && c.end < c.size && w.size > 0 { // the same for the offsets behind the copy
+	// If the bad bytes stay before the copy, the damaged offsets behind it have none. So a new segment begins behind those offsets too.
+	if err == nil && staysBefore && c.span.To > w.to && c.end < c.size && w.size > 0 {
 		err = w.beginSegment(c.span.To)
 	}
 	if err == nil {

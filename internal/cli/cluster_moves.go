@@ -50,7 +50,7 @@ type replicaTask struct {
 	pending func(*ops.Partition) bool
 	// elects reports whether a partition that needs no move is to get its preferred leader back. It may be nil.
 	elects func(*ops.Partition) bool
-	// isNamed reports whether the user has said which replicas a partition is to have. It may be nil.
+	// isNamed reports whether the command names the replicas of a partition, or their number. It may be nil.
 	isNamed func(*ops.Partition) bool
 	// drains lists the brokers that get no new replicas from now on.
 	drains []int32

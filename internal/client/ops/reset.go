@@ -50,7 +50,7 @@ type OffsetChange struct {
 	Offset    int64  `json:"offset"`
 	Note      string `json:"-"` // why Offset is not the offset that was asked for; usually empty
 
-	metadataBytes int // of what is committed beside the offset; see splitCommit
+	metadataBytes int // the size of the metadata that is committed with the offset; splitCommit counts it
 }
 
 // RejectShareGroup returns an error for a share group. It is for tools that reset only committed offsets.
