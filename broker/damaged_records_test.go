@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func TestConsumersWaitAtDamageAndAreWokenAtItsEnd(t *testing.T) {
@@ -69,7 +71,7 @@ func TestConsumersWaitAtDamageAndAreWokenAtItsEnd(t *testing.T) {
 	before := fetches.Load()
 	wires[0].Send(waiting)
 	testkit.Eventually(t, "the first read", func() bool { return fetches.Load() > before })
-	if err := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: "jobs"}).AcceptLoss(1, 2); err != nil {
+	if err := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: "jobs"}).AcceptLoss(log.OffsetRange{From: 1, To: 2}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if size, code := records(wires[0].ResponseTo(waiting, 2)); size != batchSize || code != 0 {

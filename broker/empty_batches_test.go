@@ -8,13 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func jobsLog(b *brokertest.Broker) *log.Log {
@@ -46,7 +47,7 @@ func damageNewBatch(t *testing.T, b *brokertest.Broker) log.OffsetRange {
 func loseNewBatch(t *testing.T, b *brokertest.Broker) {
 	t.Helper()
 	lost := damageNewBatch(t, b)
-	if err := jobsLog(b).GiveUp(lost, nil); err != nil {
+	if err := jobsLog(b).AcceptLoss(lost, nil); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -153,7 +154,7 @@ func TestSearchByTimeWaitsAtDamage(t *testing.T) {
 	waiter := fixture.Dial(t, b)
 	waiter.Send(search)
 	w.ProduceTo("jobs", 1) // gives the search time to begin
-	if err := jobsLog(b).GiveUp(lost, nil); err != nil {
+	if err := jobsLog(b).AcceptLoss(lost, nil); err != nil {
 		t.Fatal(err)
 	}
 	if got := waiter.ResponseTo(search, 1).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]; got.ErrorCode != 0 || got.Offset != 1 {

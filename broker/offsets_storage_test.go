@@ -5,12 +5,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Offsets are collected in batches whose size follows the current configuration of the offsets topic.
@@ -94,7 +95,7 @@ func TestGroupsAreServedWhenADamagedBatchIsGivenUp(t *testing.T) {
 		t.Errorf("the group with the damaged batch has the offset %d", offset)
 	}
 	d := logs.Damage()[0]
-	if err := logs.Get(d.Partition).AcceptLoss(d.From, d.To); err != nil {
+	if err := logs.Get(d.Partition).AcceptLoss(log.OffsetRange{From: d.From, To: d.To}, nil); err != nil {
 		t.Fatal(err)
 	}
 	for group, want := range map[string]int64{"first": 7, "second": -1, "third": 7} {

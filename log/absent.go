@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -21,34 +22,34 @@ func (r *dirLoad) findMissingLogs() {
 	m := r.manager
 	// After a kill, the checkpoint may still list partitions that were deleted. They do not count as absent.
 	deleted := map[protocol.TopicPartition]bool{}
-	for _, x := range r.dir.deletions.waiting {
-		deleted[x.log.partition] = x.name == "" || deleted[x.log.partition]
+	for _, x := range r.dir.Deletions.Waiting {
+		deleted[x.Log.Files.Partition] = x.Name == "" || deleted[x.Log.Files.Partition]
 	}
-	for _, name := range r.names {
-		tp, suffix, _ := parseLogDirName(name)
-		if suffix != straySuffix || r.highWatermarks[tp] == 0 || m.logs[tp] != nil {
+	for _, name := range r.Names {
+		tp, suffix, _ := datadir.ParseLogDirName(name)
+		if suffix != datadir.StraySuffix || r.Entries.Of(tp).HighWatermark == 0 || m.logs[tp] != nil {
 			continue
 		}
-		if kept := r.dir.loadKept(name, tp.Partition); kept != nil && r.highWatermarks[tp] <= kept.EndOffset {
+		if kept, isOld := r.dir.ReadOldLog(name, tp); isOld && kept.Kind == datadir.Kept && r.Entries.Of(tp).HighWatermark <= kept.EndOffset {
 			deleted[tp] = true
 		}
 	}
-	for tp, offset := range r.highWatermarks {
-		if offset == 0 || m.logs[tp] != nil || m.broken[tp] != nil || deleted[tp] {
+	for tp, e := range r.Entries {
+		if e.HighWatermark == 0 || m.logs[tp] != nil || m.broken[tp] != nil || deleted[tp] {
 			continue
 		}
 		if m.absent == nil {
 			m.absent = make(map[protocol.TopicPartition]*brokenLog)
 		}
-		m.absent[tp] = &brokenLog{StorageError: StorageError{Dir: r.dir.path, Op: "load " + tp.String(), Err: errAbsent},
-			offsets: map[*dirCheckpoint]int64{r.dir.highWatermarks: offset}}
-		r.dir.noteDeleted(tp)
+		m.absent[tp] = &brokenLog{StorageError: StorageError{Dir: r.dir.Path, Op: "load " + tp.String(), Err: errAbsent},
+			entries: datadir.Entries{HighWatermark: e.HighWatermark}}
+		r.dir.markDeleted(tp)
 	}
 }
 
-// NoteAbsentDirs records the ids of data directories that this broker had before and that are not in use now, because a
+// SetAbsentDirs records the ids of data directories that this broker had before and that are not in use now, because a
 // disk is not mounted or log.dirs has changed.
-func (m *Manager) NoteAbsentDirs(ids []protocol.UUID) {
+func (m *Manager) SetAbsentDirs(ids []protocol.UUID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.absentDirs = ids
@@ -68,7 +69,7 @@ func (m *Manager) HasNoTrace(tp protocol.TopicPartition) bool {
 // result means that the partition had no records on this broker.
 func (m *Manager) CheckAbsent(tp protocol.TopicPartition) error {
 	for _, d := range m.dirs {
-		if err := d.err(); err != nil {
+		if err := d.Err(); err != nil {
 			return fmt.Errorf("the log of %v is not in any online data directory; it may be in an offline one: %w", tp, err)
 		}
 	}

@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -100,11 +102,11 @@ func TestAGroupIsAppendedAsItsPartsAre(t *testing.T) {
 				}
 			}
 			for i := range logs {
-				logs[i].mu.Lock()
-				if err := logs[i].closeSegmentLocked(logs[i].segments.Load().active()); err != nil {
+				filesOf(logs[i]).Mu.Lock()
+				if err := filesOf(logs[i]).CloseSegmentLocked(filesOf(logs[i]).Segments().Active()); err != nil {
 					t.Fatal(err)
 				}
-				logs[i].mu.Unlock()
+				filesOf(logs[i]).Mu.Unlock()
 			}
 			sameFiles(t, logs[0].Dir(), logs[1].Dir())
 		})
@@ -175,8 +177,8 @@ func TestLogIsOutOfServiceImmediatelyAfterFailedWrite(t *testing.T) {
 		o.FS = fsys
 		o.OnDirFailure = func(string, error, int) {
 			failures++
-			if l.mu.TryLock() {
-				l.mu.Unlock()
+			if filesOf(l).Mu.TryLock() {
+				filesOf(l).Mu.Unlock()
 				t.Error("others may ask before the directory has failed")
 			}
 		}
@@ -207,7 +209,7 @@ func TestGroupReportsWhichOfItsAppendsWereWritten(t *testing.T) {
 	}
 	writes := 0
 	fsys.set(func(op, name string) error {
-		if op != "write" || !strings.HasSuffix(name, logSuffix) {
+		if op != "write" || !strings.HasSuffix(name, segment.LogSuffix) {
 			return nil
 		}
 		writes++
@@ -231,8 +233,8 @@ func TestGroupReportsWhichOfItsAppendsWereWritten(t *testing.T) {
 	if group[0].Err != nil || group[1].Err == nil || group[2].Err == nil || l.LogEndOffset() != 1 {
 		t.Errorf("%v, %v, %v; the log ends at %d", group[0].Err, group[1].Err, group[2].Err, l.LogEndOffset())
 	}
-	if l.firstUnstable.Load() != 0 {
-		t.Errorf("the open transaction begins at %d", l.firstUnstable.Load())
+	if private[atomic.Int64](producersOf(l), "firstUnstable").Load() != 0 {
+		t.Errorf("the open transaction begins at %d", private[atomic.Int64](producersOf(l), "firstUnstable").Load())
 	}
 	fsys.set(nil)
 	if producers := l.ActiveProducers(); len(producers) != 1 {
@@ -279,9 +281,9 @@ func TestSnapshotOnAFullDiskIsLeftOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	fsys.set(failsWith(syscall.ENOSPC, "write"))
-	l.mu.Lock()
-	err := l.takeProducerSnapshotLocked(l.producers)
-	l.mu.Unlock()
+	filesOf(l).Mu.Lock()
+	err := producersOf(l).TakeSnapshotLocked(producersOf(l).Live)
+	filesOf(l).Mu.Unlock()
 	fsys.set(nil)
 	if err != nil {
 		t.Fatal(err)

@@ -1,18 +1,16 @@
 package log
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
-	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -104,19 +102,20 @@ func (c *backgroundCheck) step(budget int64) (counted int64) {
 	}
 	for len(c.logs) > 0 && counted < budget {
 		l := c.logs[0]
-		if l.partition != c.partition {
-			c.partition, c.offset = l.partition, 0
+		if l.Partition() != c.partition {
+			c.partition, c.offset = l.Partition(), 0
 		}
 		if c.endOffset == 0 {
 			c.endOffset = l.LogEndOffset()
-			_, _ = l.collectAborted(*l.segments.Load(), math.MaxInt64, math.MaxInt64) // rebuilds damaged indexes; readers get any error
+			_ = replica.RepairTarget(l).RebuildDamagedTxnIndexes() // readers get any error
 		}
 		c.offset = max(c.offset, l.LocalStartOffset())
 		if c.offset >= c.endOffset || l.Err() != nil {
 			c.logs, c.endOffset = c.logs[1:], 0
 			continue
 		}
-		counted += max(c.checkSegment(l, budget-counted), minCheckedPerSegment)
+		next, bytes := replica.RepairTarget(l).CheckSegment(c.offset, c.endOffset, budget-counted)
+		c.offset, counted = next, counted+max(bytes, minCheckedPerSegment)
 	}
 	c.roundBytes += counted
 	if len(c.logs) == 0 {
@@ -128,145 +127,25 @@ func (c *backgroundCheck) step(budget int64) (counted int64) {
 }
 
 func (c *backgroundCheck) beginRound() {
-	compare := func(a, b protocol.TopicPartition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	}
-	c.logs = slices.DeleteFunc(c.manager.currentLogs(), func(l *Log) bool { return l.isEmpty() || compare(l.partition, c.partition) < 0 })
-	slices.SortFunc(c.logs, func(a, b *Log) int { return compare(a.partition, b.partition) })
-}
-
-// checkSegment checks about budget bytes of the segment that holds c.offset, and moves c.offset behind them.
-func (c *backgroundCheck) checkSegment(l *Log, budget int64) (bytes int64) {
-	segments, endOffset, _ := l.segmentsAndEnd()
-	i := max(segments.floor(c.offset), 0)
-	if i+1 < len(segments) {
-		endOffset = segments[i+1].baseOffset
-	} else {
-		endOffset = max(endOffset, c.endOffset) // the log may have been truncated
-	}
-	// What has just been written may not be on the disk yet, and direct I/O would force it there.
-	recent := segments[i].written.trustedFrom(l.manager.period())
-	if recent == 0 {
-		c.offset = endOffset
-		return 0
-	}
-	err := l.verifyOnDisk(segments[i], c.offset, func(v *batchVerifier) error {
-		start, from := v.pos, c.offset
-		v.readTo = min(start+budget, recent)
-		for v.pos < recent {
-			more, err := v.advance(from)
-			bytes, c.offset = v.pos-start, max(c.offset, v.next)
-			switch {
-			case errors.Is(err, ErrDamaged): // it is noted
-			case !more:
-				return err
-			case bytes >= budget:
-				endOffset = c.offset
-				return nil
-			}
-		}
-		return nil
+	c.logs = slices.DeleteFunc(c.manager.currentLogs(), func(l *Log) bool {
+		return filesOf(l).IsEmpty() || datadir.ComparePartitions(l.Partition(), c.partition) < 0
 	})
-	switch {
-	case errors.Is(err, errSegmentGone), vfs.IsResourceShortage(err):
-		return bytes // the next step tries again
-	case vfs.IsDiskError(err):
-		_ = l.fail("check", err)
-	case err != nil && l.Err() == nil:
-		l.manager.opts.Logger.Warn("a segment cannot be checked", "partition", l.partition, "baseOffset", segments[i].baseOffset, "err", err)
-	}
-	c.offset = endOffset
-	return bytes
+	slices.SortFunc(c.logs, func(a, b *Log) int { return datadir.ComparePartitions(a.Partition(), b.Partition()) })
 }
 
-// verifyOnDisk calls walk with a verifier that is just before offset, and that bypasses the page cache if it can. It leaves no file
-// open that was closed.
-func (l *Log) verifyOnDisk(s *segment, offset int64, walk func(*batchVerifier) error) error {
-	wasOpen := s.open.Load() != nil
-	if wasOpen {
-		if err := l.restoreIfUnlinked(s); err != nil {
-			return err
-		}
-	}
-	v, err := l.openVerifier(s)
-	if err != nil {
-		return err
-	}
-	if !wasOpen {
-		defer l.tryEvictSegment(v.open)
-	}
-	defer v.close()
-	v.opensAll = true
-	if platform.DirectIO != 0 && v.file.OS() != nil {
-		if f, err := l.fs().OpenFile(s.path(l.Dir(), logSuffix), os.O_RDONLY|platform.DirectIO, 0); err == nil {
-			defer f.Close() //nolint:errcheck // read only
-			if isSameFile(f, v.file) {
-				v.file, v.alignment = f, pageSize
-			}
-		}
-	}
-	if err := v.seek(offset); err != nil {
-		return err
-	}
-	return walk(v)
-}
-
-// isSameFile reports whether two open files are one. While compaction replaces a segment, its name can belong to another file.
-func isSameFile(a, b File) bool {
-	infoA, errA := a.Stat()
-	infoB, errB := b.Stat()
-	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
-}
-
-// recheckDamage clears the damage that is no longer there. An operator may have put a good file in place while the broker was
-// stopped, or a read error may have passed. A replica without peers would otherwise never serve those offsets again.
 func (m *Manager) recheckDamage() {
 	for _, l := range m.currentLogs() {
-		// During a repair the bytes are intact before the producer state and the transaction indexes are.
-		if l.damage.Load() == nil || !l.repairMu.TryLock() {
-			continue
-		}
-		for _, d := range l.Damage() {
-			if l.isIntactAgain(d) && l.releaseIntact(OffsetRange{d.From, d.To}) == nil {
-				m.opts.Logger.Info("damaged records are intact again", "partition", l.partition, "firstOffset", d.From, "lastOffset", d.To-1)
-			}
-		}
-		l.repairMu.Unlock()
-	}
-}
-
-func (l *Log) isIntactAgain(d Damage) bool {
-	next := d.From
-	for segments := *l.segments.Load(); next < d.To; {
-		from := next
-		err := l.verifyOnDisk(segments[max(segments.floor(from), 0)], from, func(v *batchVerifier) error {
-			for next < d.To {
-				more, err := v.advance(next)
-				if !more {
-					return err
-				}
-				// A gap may be the damage itself, unless the damage was bad bytes in a compacted log. A gap at the end of the range
-				// proves nothing there either: a repair of the neighbors leaves one where the bad bytes were.
-				mayBeCompacted := !d.IsMissing && v.expectsGaps(v.header) && v.header.baseOffset < d.To
-				if v.header.baseOffset > next && !mayBeCompacted {
-					return ErrDamaged
-				}
-				next = v.next
-			}
-			return nil
-		})
-		if err != nil || next == from {
-			return false
+		if filesOf(l).KnownDamage() != nil {
+			replica.RepairTarget(l).RecheckDamage()
 		}
 	}
-	return true
 }
 
 // loadCheck returns a check that goes on where the last process has stopped.
 func (m *Manager) loadCheck() *backgroundCheck {
 	for _, d := range m.onlineDirs() {
 		c := &backgroundCheck{manager: m}
-		content, err := vfs.ReadFile(m.opts.FS, filepath.Join(d.path, checkPositionName), pageSize)
+		content, err := vfs.ReadFile(m.opts.FS, filepath.Join(d.Path, checkPositionName), vfs.PageSize)
 		if err == nil {
 			_, err = fmt.Sscanf(string(content), "%s %d %d\n", &c.partition.Topic, &c.partition.Partition, &c.offset)
 		}
@@ -282,9 +161,9 @@ func (m *Manager) loadCheck() *backgroundCheck {
 func (c *backgroundCheck) save() {
 	m := c.manager
 	for i, d := range m.onlineDirs() {
-		path := filepath.Join(d.path, checkPositionName)
+		path := filepath.Join(d.Path, checkPositionName)
 		if i > 0 || c.partition.Topic == "" {
-			_ = removeIfExists(m.opts.FS, path)
+			_ = vfs.RemoveIfExists(m.opts.FS, path)
 			continue
 		}
 		_ = vfs.WriteFile(m.opts.FS, path, fmt.Appendf(nil, "%s %d %d\n", c.partition.Topic, c.partition.Partition, c.offset), false)

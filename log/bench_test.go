@@ -73,13 +73,3 @@ func BenchmarkRead(b *testing.B) {
 		})
 	}
 }
-
-// BenchmarkSharedSyncQueue puts a log into the queue of those whose writers wait for a sync.
-func BenchmarkSharedSyncQueue(b *testing.B) {
-	s, l := newSyncer(&dataDir{manager: new(Manager)}), new(Log)
-	s.isCollecting = true // so no round begins
-	for b.Loop() {
-		s.enqueue(l)
-		s.queue = s.queue[:0]
-	}
-}

@@ -14,7 +14,9 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -46,7 +48,7 @@ func newStoppedDir(t *testing.T, stop stopKind, config *Config, fill func(*Manag
 		mustClose(t, m)
 		return d
 	}
-	noError(t, l.SyncForCompaction(l.LogEndOffset()))
+	noError(t, diskOf(l).SyncForCompaction(l.LogEndOffset()))
 	m.RunWatermarkCheckpoint()
 	m.RunProgress()
 	kill(m)
@@ -96,7 +98,7 @@ func (d *stoppedDir) changeEachByte(t *testing.T, suffixes []string, check func(
 
 func TestChangedBitInStateFilesLosesNothing(t *testing.T) {
 	config := configWith(func(c *Config) { c.SegmentSize, c.IndexInterval, c.RetentionAge = 500, 100, Forever })
-	files := []string{"-checkpoint", PartitionMetadataName, checkpoint.CleanShutdownName, progressName, indexSuffix, timeIndexSuffix, producer.SnapshotSuffix}
+	files := []string{"-checkpoint", PartitionMetadataName, checkpoint.CleanShutdownName, datadir.ProgressName, segment.IndexSuffix, segment.TimeIndexSuffix, producer.SnapshotSuffix}
 	for _, stop := range []stopKind{cleanStop, killStop, powerCutStop} {
 		t.Run(string(stop), func(t *testing.T) {
 			d := newStoppedDir(t, stop, config, func(m *Manager, l *Log) {
@@ -105,14 +107,14 @@ func TestChangedBitInStateFilesLosesNothing(t *testing.T) {
 				}
 				l.RaiseHighWatermark(21, l.LeaderEpoch())
 				noError(t, errorOf(l.DeleteRecordsTo(3)))
-				noError(t, m.cleaner.setCheckpoint("/d", testPartition, 12))
+				noError(t, m.Cleaner().SetCheckpoint("/d", testPartition, 12))
 			})
 			d.changeEachByte(t, files, func(m *Manager, l *Log) error {
 				if l == nil {
 					return fmt.Errorf("the log is offline: %w", m.CheckAbsent(testPartition))
 				}
-				cleaned, _ := m.cleaner.Checkpoint("/d", testPartition)
-				start, epochs := l.LocalStartOffset(), l.epochs.Load().Entries()
+				cleaned, _ := m.Cleaner().Checkpoint("/d", testPartition)
+				start, epochs := l.LocalStartOffset(), filesOf(l).Epochs.Load().Entries()
 				switch {
 				case start > 3 || l.LogEndOffset() != 24 || len(readAll(t, l, 1)) < 21:
 					return fmt.Errorf("the log has the offsets %d to %d", start, l.LogEndOffset())
@@ -139,7 +141,7 @@ func TestChangedBitInRecoveryPointsKeepsTheJournal(t *testing.T) {
 		}
 	}
 	kill(m)
-	fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { return b[:len(b)-1] })
+	fsys.damage(t, "/d/t-0/"+segment.FileName(0, segment.LogSuffix), func(b []byte) []byte { return b[:len(b)-1] })
 	d := &stoppedDir{disk: fsys.disk, boot: "next", config: DefaultConfig()}
 	d.changeEachByte(t, []string{RecoveryPointCheckpointName}, func(_ *Manager, l *Log) error {
 		if l.LogEndOffset() != 3 {
@@ -159,7 +161,7 @@ func TestChangedBitDoesNotExpireASegment(t *testing.T) {
 					mustAppend(t, l, testBatch(t, 1, 1, now.Add(-hours*time.Hour).UnixMilli()))
 				}
 			})
-			d.changeEachByte(t, []string{logSuffix, indexSuffix, timeIndexSuffix}, func(_ *Manager, l *Log) error {
+			d.changeEachByte(t, []string{segment.LogSuffix, segment.IndexSuffix, segment.TimeIndexSuffix}, func(_ *Manager, l *Log) error {
 				if l == nil || l.LogEndOffset() < 3 {
 					return nil // recovery has found the damage
 				}
@@ -195,15 +197,15 @@ func TestChangedBitMakesCompactionDeleteNoValue(t *testing.T) {
 	})
 	compact := func(m *Manager) (stored []byte) {
 		m.Cleaner().CleanOnce(t.Context()) // fails if it finds the damage
-		for _, s := range *m.Get(testPartition).segments.Load() {
-			stored = append(stored, contentOf(t, m.opts.FS, s.path("/d/t-0", logSuffix))...)
+		for _, s := range filesOf(m.Get(testPartition)).Segments() {
+			stored = append(stored, contentOf(t, m.opts.FS, s.Path("/d/t-0", segment.LogSuffix))...)
 		}
 		return stored
 	}
 	if stored := compact(d.start(t, faultyOn(d.disk.AfterKill()))); bytes.Contains(stored, []byte("aborted")) {
 		t.Fatal("the undamaged log is not compacted")
 	}
-	d.changeEachByte(t, []string{logSuffix, txnIndexSuffix}, func(m *Manager, l *Log) error {
+	d.changeEachByte(t, []string{segment.LogSuffix, segment.TxnIndexSuffix}, func(m *Manager, l *Log) error {
 		if l == nil {
 			return nil
 		}
@@ -222,9 +224,9 @@ func TestDamagedEpochOfSyncedBatchKeepsTheEpochs(t *testing.T) {
 		for i := range int32(6) {
 			noError(t, errorOf(appendAsLeader(l, testBatch(t, 1, 10, 1000), AppendOptions{RequestVersion: 9, LeaderEpoch: i / 2})))
 		}
-		noError(t, l.SyncForCompaction(6))
+		noError(t, diskOf(l).SyncForCompaction(6))
 	}, func(b [][]byte) { binary.BigEndian.PutUint32(b[5][12:], 0) })
-	if got := l.epochs.Load().Entries(); len(got) != 3 {
+	if got := filesOf(l).Epochs.Load().Entries(); len(got) != 3 {
 		t.Errorf("the log has the epochs %v", got)
 	}
 }
@@ -253,9 +255,9 @@ func TestChangedBitRevivesNoProgressNote(t *testing.T) {
 		noError(t, errorOf(truncateTo(l, 0)))
 		noError(t, errorOf(appendAsLeader(l, testBatch(t, 3, 5, 1000), AppendOptions{RequestVersion: 9, LeaderEpoch: 1})))
 	})
-	d.changeEachByte(t, []string{progressName}, func(_ *Manager, l *Log) error {
+	d.changeEachByte(t, []string{datadir.ProgressName}, func(_ *Manager, l *Log) error {
 		if l.EpochForOffset(0) != 1 {
-			return fmt.Errorf("leader epochs %v", l.epochs.Load().Entries())
+			return fmt.Errorf("leader epochs %v", filesOf(l).Epochs.Load().Entries())
 		}
 		return nil
 	})

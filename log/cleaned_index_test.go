@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -42,7 +43,7 @@ func TestACompactedSegmentForgetsTheIndexOfItsPredecessor(t *testing.T) {
 		mustAppend(t, l, b)
 	}
 	fsys.before = func(from, to string) {
-		if strings.HasSuffix(to, indexSuffix+replacedSuffix) && filepath.Base(from) == segmentName(0, indexSuffix) {
+		if strings.HasSuffix(to, segment.IndexSuffix+segment.ReplacedSuffix) && filepath.Base(from) == segment.FileName(0, segment.IndexSuffix) {
 			data, err := l.ReadLocal(1, 1, UpToLogEnd, true)
 			if err != nil {
 				t.Error(err)
@@ -50,11 +51,11 @@ func TestACompactedSegmentForgetsTheIndexOfItsPredecessor(t *testing.T) {
 			data.Region.Release()
 		}
 	}
-	if cleaned, err := m.cleaner.CleanOnce(t.Context()); !cleaned || err != nil {
+	if cleaned, err := m.Cleaner().CleanOnce(t.Context()); !cleaned || err != nil {
 		t.Fatalf("compacted: %v, %v", cleaned, err)
 	}
-	s := (*l.segments.Load())[0]
-	if end, err := l.endOfSegment(s); err != nil || end > (*l.segments.Load())[1].baseOffset {
+	s := filesOf(l).Segments()[0]
+	if end, err := filesOf(l).EndOfSegment(s); err != nil || end > filesOf(l).Segments()[1].BaseOffset {
 		t.Errorf("the first segment ends at %d, %v", end, err)
 	}
 }

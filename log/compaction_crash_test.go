@@ -183,7 +183,7 @@ func compactionKilledAt(t *testing.T, seed uint64, n int, power bool) bool {
 		boot, c.fs = "boot-2", c.fs.cutPower(c.r)
 	}
 	m, l := c.open(boot)
-	l.setHighWatermark(l.LogEndOffset())
+	producersOf(l).SetHighWatermark(l.LogEndOffset())
 	c.check(l, "after the crash")
 	c.write(l, 10)
 	for range 3 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -41,7 +42,7 @@ func TestLeftoverOfFailedCompactionCostsNoSegment(t *testing.T) {
 	}
 	full := false
 	fsys.set(func(op, name string) error {
-		if full = full || (op == "write" && strings.HasSuffix(name, cleanedSuffix)); full && op != "open" {
+		if full = full || (op == "write" && strings.HasSuffix(name, segment.CleanedSuffix)); full && op != "open" {
 			return syscall.ENOSPC // file systems that copy on write need room to remove a file
 		}
 		return nil
@@ -50,7 +51,7 @@ func TestLeftoverOfFailedCompactionCostsNoSegment(t *testing.T) {
 		t.Fatal(err)
 	}
 	fsys.set(func(op, name string) error {
-		if op == "rename" && strings.HasSuffix(name, swapSuffix) {
+		if op == "rename" && strings.HasSuffix(name, segment.SwapSuffix) {
 			return syscall.EIO // leaves what a kill at this point does
 		}
 		return nil

@@ -10,6 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/cleaner"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -92,7 +96,7 @@ func TestReadersNeverSeeHalfOfAnything(t *testing.T) {
 
 // checkRead reads once and checks that what came is whole batches in order.
 func checkRead(t *testing.T, l *Log, offset int64, maxBytes int, upTo UpTo, minOne bool) {
-	truncations := l.truncations.Load()
+	truncations := filesOf(l).Truncations.Load()
 	data, err := l.ReadLocal(offset, maxBytes, upTo, minOne)
 	if err != nil {
 		if !errors.Is(err, protocol.ErrOffsetOutOfRange) {
@@ -102,7 +106,7 @@ func checkRead(t *testing.T, l *Log, offset int64, maxBytes int, upTo UpTo, minO
 	}
 	defer data.Region.Release()
 	b, err := data.Region.AppendStored(nil)
-	if l.truncations.Load() != truncations {
+	if filesOf(l).Truncations.Load() != truncations {
 		return // the region may have been cut off or written over
 	}
 	if err != nil {
@@ -132,12 +136,12 @@ func checkRead(t *testing.T, l *Log, offset int64, maxBytes int, upTo UpTo, minO
 
 // replaceSomeSegment does what compaction does, and keeps every batch.
 func replaceSomeSegment(l *Log, r *rand.Rand) error {
-	segments := l.CleanableSegments()
+	segments := replica.Cleanable(l).CleanableSegments()
 	if len(segments) < 2 {
 		return nil
 	}
 	old := segments[r.IntN(len(segments)-1)]
-	c, err := l.NewCleanedSegment(old.BaseOffset())
+	c, err := replica.Cleanable(l).NewCleanedSegment(old.BaseOffset())
 	if err != nil {
 		return err
 	}
@@ -156,9 +160,9 @@ func replaceSomeSegment(l *Log, r *rand.Rand) error {
 		err = c.Seal(time.Now())
 	}
 	if err == nil {
-		err = l.ReplaceSegments(c, []CleanableSegment{old})
+		err = replica.Cleanable(l).ReplaceSegments(c, []cleaner.Segment{old})
 	}
-	if errors.Is(err, errSegmentGone) || isNotExist(err) {
+	if errors.Is(err, segment.ErrGone) || vfs.IsNotExist(err) {
 		return nil
 	}
 	return err

@@ -6,6 +6,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 // onceFailingFS reports a write error to one sync of a segment, as Linux does. Later syncs succeed.
@@ -21,7 +25,7 @@ type onceFailingFile struct {
 
 func (o onceFailingFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	f, err := o.OS.OpenFile(name, flag, perm)
-	if err == nil && strings.HasSuffix(name, logSuffix) {
+	if err == nil && strings.HasSuffix(name, segment.LogSuffix) {
 		f = onceFailingFile{f, o.failed}
 	}
 	return f, err
@@ -39,9 +43,9 @@ func (f onceFailingFile) Sync() error {
 func TestSyncBesideFailedSyncAcknowledgesNothing(t *testing.T) {
 	disk := onceFailingFS{failed: &atomic.Bool{}}
 	l := testLog(t, testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = disk }), nil)
-	mustAppend(t, l, testBatch(t, 1, journalMaxTailSize, 1)) // too large for the journal
+	mustAppend(t, l, testBatch(t, 1, durable.MaxJournaledSize, 1)) // too large for the journal
 	disk.failed.Store(true)
-	if err := l.flushTo(1); err == nil { // its caller has not called fail yet
+	if err := diskOf(l).FlushTo(1); err == nil { // its caller has not called fail yet
 		t.Fatal("the flush did not fail")
 	}
 	var err error
@@ -77,7 +81,7 @@ func (h *hookFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 // A flush raises the recovery point, below which a start does not rebuild a transaction index. So the flush must make the
 // name of a new index durable, whenever another sync of the directory runs.
 func TestFlushBesideSyncOfDirectoryMakesNamesDurable(t *testing.T) {
-	index := "/d/t-0/" + segmentName(0, txnIndexSuffix)
+	index := "/d/t-0/" + segment.FileName(0, segment.TxnIndexSuffix)
 	for _, other := range []string{"has not ended", "ran just before the file was created"} {
 		t.Run(other, func(t *testing.T) {
 			must := func(err error) {
@@ -91,7 +95,9 @@ func TestFlushBesideSyncOfDirectoryMakesNamesDurable(t *testing.T) {
 			mustAppend(t, l, testBatch(t, 1, 100, 1))
 			must(l.Flush())
 			mustAppend(t, l, testBatch(t, 1, 100, 1))
-			abort := func() { must((*activeTxnAppender)(l).AppendAbortedTxn(AbortedTxn{FirstOffset: 1, LastOffset: 1})) }
+			abort := func() {
+				must((*replay.ActiveTxnAppender)(producersOf(l)).AppendAbortedTxn(AbortedTxn{FirstOffset: 1, LastOffset: 1}))
+			}
 			durable := false
 			flush := func() {
 				fsys.beforeSyncDir, fsys.beforeOpen = nil, nil
@@ -102,11 +108,11 @@ func TestFlushBesideSyncOfDirectoryMakesNamesDurable(t *testing.T) {
 			if other == "has not ended" {
 				abort()
 				fsys.beforeSyncDir = flush
-				must(l.syncBatches())
+				must(diskOf(l).SyncBatches())
 			} else {
 				fsys.beforeOpen = func(name string, _ int) error {
 					if _, err := fsys.Stat(index); name == index && err != nil {
-						return l.syncLogDir()
+						return filesOf(l).SyncLogDir()
 					}
 					return nil
 				}
@@ -114,7 +120,7 @@ func TestFlushBesideSyncOfDirectoryMakesNamesDurable(t *testing.T) {
 				flush()
 			}
 			if !durable {
-				t.Errorf("the recovery point is %d, and the name of the transaction index is not durable", l.recoveryPoint.Load())
+				t.Errorf("the recovery point is %d, and the name of the transaction index is not durable", diskOf(l).RecoveryPoint())
 			}
 		})
 	}

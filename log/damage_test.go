@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -79,14 +80,14 @@ func TestSegmentTruncatedAfterCleanStop(t *testing.T) {
 		}
 		m := testManager(t, dir, nil)
 		l := m.Get(testPartition)
-		wantHoles(t, l, 30, OffsetRange{15 + size/400*3, 30})
+		wantHoles(t, l, 30, OffsetRange{From: 15 + size/400*3, To: 30})
 		wantHealthy(t, m)
 	}
 }
 
 func TestLastSegmentWithEarlierOffsetsHidesNoOtherSegments(t *testing.T) {
 	dir, partition := damagedDir(t)
-	first, err := os.ReadFile(filepath.Join(partition, segmentName(0, logSuffix)))
+	first, err := os.ReadFile(filepath.Join(partition, segment.FileName(0, segment.LogSuffix)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,16 +95,16 @@ func TestLastSegmentWithEarlierOffsetsHidesNoOtherSegments(t *testing.T) {
 	last := lastSegment(t, partition)
 	noError(t, err)
 	noError(t, os.WriteFile(last, first[:size], 0o644))
-	base, _, _ := parseSegmentName(filepath.Base(last))
+	base, _, _ := segment.ParseFileName(filepath.Base(last))
 	l := testManager(t, dir, nil).Get(testPartition)
-	wantHoles(t, l, 30, OffsetRange{base, 30})
+	wantHoles(t, l, 30, OffsetRange{From: base, To: 30})
 }
 
 func TestADirectoryOrADeadLinkForAFileTakesOnlyItsPartitionOffline(t *testing.T) {
-	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
+	for _, suffix := range []string{segment.LogSuffix, segment.IndexSuffix, segment.TimeIndexSuffix} {
 		for _, what := range []string{"directory", "link"} {
 			dir, partition := damagedDir(t)
-			path := strings.TrimSuffix(lastSegment(t, partition), logSuffix) + suffix
+			path := strings.TrimSuffix(lastSegment(t, partition), segment.LogSuffix) + suffix
 			noError(t, os.Remove(path))
 			if what == "directory" {
 				noError(t, os.MkdirAll(filepath.Join(path, "x"), 0o755))
@@ -175,7 +176,7 @@ func TestAWrongIndexHidesNoRecords(t *testing.T) {
 	}
 	partition := l.Dir()
 	mustClose(t, m)
-	path := filepath.Join(partition, segmentName(0, indexSuffix))
+	path := filepath.Join(partition, segment.FileName(0, segment.IndexSuffix))
 	b, err := os.ReadFile(path)
 	if err != nil || len(b) < 3*index.OffsetEntrySize {
 		t.Fatalf("%d bytes of index, %v", len(b), err)
@@ -267,7 +268,7 @@ func TestADirectoryWithoutAnIDGetsOne(t *testing.T) {
 // Deleting a topic also deletes its logs that could not be loaded.
 func TestWhatCouldNotBeLoadedCanBeDeleted(t *testing.T) {
 	dir, partition := damagedDir(t)
-	path := strings.TrimSuffix(lastSegment(t, partition), logSuffix) + indexSuffix
+	path := strings.TrimSuffix(lastSegment(t, partition), segment.LogSuffix) + segment.IndexSuffix
 	noError(t, os.Remove(path))
 	noError(t, os.Mkdir(path, 0o755))
 	m := testManager(t, dir, nil)
@@ -296,7 +297,7 @@ func TestWhatCouldNotBeLoadedIsRecoveredLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustClose(t, m)
-	path := strings.TrimSuffix(lastSegment(t, partition), logSuffix) + indexSuffix
+	path := strings.TrimSuffix(lastSegment(t, partition), segment.LogSuffix) + segment.IndexSuffix
 	noError(t, os.Remove(path))
 	noError(t, os.Mkdir(path, 0o755))
 	m = testManager(t, dir, nil)
@@ -332,7 +333,7 @@ func TestLeaderEpochsAreTakenFromTheBatchesIfTheirFileIsDamaged(t *testing.T) {
 	if _, err := l.DeleteRecordsTo(15); err != nil {
 		t.Fatal(err)
 	}
-	want := slices.Clone(l.epochs.Load().Entries())
+	want := slices.Clone(filesOf(l).Epochs.Load().Entries())
 	file := filepath.Join(l.Dir(), checkpoint.LeaderEpochsName)
 	mustClose(t, m)
 	if err := os.WriteFile(file, []byte("0\n5\n0 0\n"), 0o644); err != nil {
@@ -340,7 +341,7 @@ func TestLeaderEpochsAreTakenFromTheBatchesIfTheirFileIsDamaged(t *testing.T) {
 	}
 	for range 2 { // the second start finds a sound file
 		m = testManager(t, dir, nil)
-		if got := m.Get(testPartition).epochs.Load().Entries(); !slices.Equal(got, want) {
+		if got := filesOf(m.Get(testPartition)).Epochs.Load().Entries(); !slices.Equal(got, want) {
 			t.Errorf("epochs %v, want %v", got, want)
 		}
 		mustClose(t, m)

@@ -1,239 +1,138 @@
 package log
 
 import (
-	"errors"
-	"fmt"
-	"io"
-	"path/filepath"
-	"sync"
+	"cmp"
+	"iter"
+	"slices"
 	"sync/atomic"
-	"syscall"
 
-	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// lockName is the file that a broker locks in each data directory, as Apache Kafka does.
-const lockName = ".lock"
-
-// The checkpoint files of a data directory.
-const (
-	RecoveryPointCheckpointName = "recovery-point-offset-checkpoint" // everything below these offsets is synced
-	HighWatermarkCheckpointName = "replication-offset-checkpoint"    // high watermarks
-	LogStartCheckpointName      = "log-start-offset-checkpoint"      // log start offsets raised by DeleteRecords
-	CleanerOffsetCheckpointName = "cleaner-offset-checkpoint"        // how far each log has been compacted
-)
-
-// Name suffixes of log directories that are not in service.
-const (
-	deleteSuffix = "-delete"
-	futureSuffix = "-future"
-	straySuffix  = "-stray"
-)
-
-// dataDir is one data directory: its identity, its checkpoints, and what is shared by the
-// logs in it.
+// dataDir is one data directory as the manager sees it.
 type dataDir struct {
-	path    string
-	manager *Manager
-	lock    io.Closer // nil if the directory has been offline since startup
-	id      protocol.UUID
-	meta    MetaProperties // contents of meta.properties; DirectoryID is zero if the file is missing
-
-	// home is the location shared by all logs in this directory whose directory name has no suffix.
-	home *logLocation
-
-	recoveryPoints *dirCheckpoint
-	logStarts      *dirCheckpoint
-	highWatermarks *dirCheckpoint
-	progress       *progressFile
-	journal        *journal
-	syncer         *syncer
-	flusher        *flusher
-	deletions      deletionQueue
-	space          diskSpace
-	probe          diskProbe
-	unfinished     unfinishedLogs
-	warnedMs       atomic.Int64 // when the warn method last logged an error
-
-	checkMu sync.Mutex // held by checkDisk
-
-	hasLinks bool // some log's directory is a symbolic link; set during the start
-
-	failure  atomic.Pointer[StorageError] // why the directory is offline, or nil
-	claimed  atomic.Bool                  // see [dataDir.replaceCheckpoints]
+	*durable.Shared
+	manager  *Manager
+	id       protocol.UUID
+	meta     MetaProperties // contents of meta.properties; DirectoryID is zero if the file is missing
 	logCount atomic.Int64
 	// hasAbandonedLog says that a log was closed without a flush and could not be renamed. The next start loads it again.
 	hasAbandonedLog atomic.Bool
-
 	// Partitions deleted from this directory that may still have entries in its checkpoints. Guarded by Manager.changing.
 	deleted map[protocol.TopicPartition]bool
-
-	dirtyMu sync.Mutex
-	dirty   []*Log // logs that have changed since their progress was last recorded, see progressFile
 }
 
 func newDataDir(m *Manager, path string) *dataDir {
-	d := &dataDir{path: path, manager: m, deleted: make(map[protocol.TopicPartition]bool)}
-	d.home = &logLocation{dir: d}
-	d.recoveryPoints = newDirCheckpoint(d, RecoveryPointCheckpointName, recoveryPointOf)
-	d.logStarts = newDirCheckpoint(d, LogStartCheckpointName, logStartOf)
-	d.highWatermarks = newDirCheckpoint(d, HighWatermarkCheckpointName, highWatermarkOf)
-	d.progress = newProgressFile(m.opts.FS, path)
-	d.journal = newJournal(d)
-	d.syncer = newSyncer(d)
-	d.flusher = newFlusher(d)
-	d.probe.delays.Window = m.opts.DelayWindow
+	d := &dataDir{manager: m, deleted: make(map[protocol.TopicPartition]bool)}
+	d.Shared = durable.NewShared(datadir.New(m.env, path, d.entries), d, m.opts.journalFileSize)
 	return d
 }
 
-// err returns the failure that took the directory offline, or nil.
-func (d *dataDir) err() error {
-	if e := d.failure.Load(); e != nil {
-		return e
+// newLog returns a log that is neither created nor loaded yet. dirName is "" for the plain name, and cfg is nil for the topic's settings.
+func (d *dataDir) newLog(tp protocol.TopicPartition, dirName string, cfg *Config) *Log {
+	m := d.manager
+	if cfg == nil && m.opts.ConfigOf != nil {
+		cfg = m.opts.ConfigOf(tp.Topic)
 	}
-	return nil
+	return replica.New(m.node, d.Shared, tp, dirName, cmp.Or(cfg, m.opts.Config))
 }
 
-// fail returns the error for a failed operation in the directory. If the disk is at fault, it also takes the directory
-// offline, after which all its logs reject every operation. The first such failure is stored and logged. While the manager
-// is starting, any error takes the directory offline. After that, errors other than disk errors fail only the operation,
-// and the caller is responsible for retrying it.
-func (d *dataDir) fail(op string, err error) error {
-	failure := &StorageError{Dir: d.path, Op: op, Err: err}
-	if d.manager.running.Load() && !vfs.IsDiskError(err) {
-		failure.Temporary = vfs.IsResourceShortage(err)
-		if vfs.IsDiskFull(err) {
-			d.noteFull(err)
-		} else {
-			d.warnRateLimited(op, err)
+// diskOf, filesOf and producersOf return the parts of a log.
+func diskOf(l *Log) *durable.State { return replica.DiskOf(l) }
+
+func filesOf(l *Log) *segment.Set { return diskOf(l).Files }
+
+func producersOf(l *Log) *replay.Producers { return diskOf(l).Producers }
+
+func disksOf(logs []*Log) []*durable.State {
+	disks := make([]*durable.State, len(logs))
+	for i, l := range logs {
+		disks[i] = diskOf(l)
+	}
+	return disks
+}
+
+func (d *dataDir) has(l *Log) bool { return l != nil && filesOf(l).DataDir == d.Dir }
+
+// States implements [durable.Owner].
+func (d *dataDir) States() []*durable.State { return disksOf(d.logs()) }
+
+// entries lists what the checkpoints must say about each log. A log that could not be loaded keeps the entries that it had at the start,
+// because a later start may be able to load it. An absent log keeps its entry until the start is complete: only then can the broker ask for
+// the log, see [Manager.CheckAbsent].
+func (d *dataDir) entries(withSegments bool) iter.Seq2[protocol.TopicPartition, datadir.Entries] {
+	return func(yield func(protocol.TopicPartition, datadir.Entries) bool) {
+		m := d.manager
+		m.mu.RLock()
+		defer m.mu.RUnlock()
+		for future, logs := range []map[protocol.TopicPartition]*Log{m.logs, m.futures} {
+			for tp, l := range logs {
+				if d.has(l) && (future == 0 || !d.has(m.logs[tp])) && !yield(tp, diskOf(l).Entries(withSegments)) {
+					return
+				}
+			}
 		}
-		return failure
+		for tp, failure := range m.broken {
+			if failure.Dir == d.Path && m.logs[tp] == nil && !yield(tp, failure.entries) {
+				return
+			}
+		}
+		for tp, failure := range m.absent {
+			if failure.Dir == d.Path && !d.Claimed.Load() && m.broken[tp] == nil && !yield(tp, failure.entries) {
+				return
+			}
+		}
 	}
-	// The mark comes first, because a supervisor may kill the process as soon as the failure can be seen.
-	if d.lock != nil {
-		d.progress.markFailed()
-	}
-	if !d.failure.CompareAndSwap(nil, failure) {
-		return failure
-	}
-	d.manager.failures.Add(1)
-	d.manager.opts.Logger.Error("data directory is offline, its partitions are not served until it is repaired and the broker restarted",
-		"dir", d.path, "operation", op, "err", err)
-	if d.manager.cleaner != nil {
-		d.manager.cleaner.DropDir(d.path)
-	}
-	if d.manager.opts.OnDirFailure != nil {
-		d.manager.opts.OnDirFailure(d.path, failure, len(d.manager.onlineDirs()))
-	}
-	return failure
 }
 
-// warnRateLimited logs an error that left the directory in service, at most once a minute.
-func (d *dataDir) warnRateLimited(op string, err error) {
-	now := d.manager.nowMs()
-	if last := d.warnedMs.Load(); (last != 0 && now-last < 60_000) || !d.warnedMs.CompareAndSwap(last, now) {
-		return
-	}
-	d.manager.opts.Logger.Warn("an operation failed in a data directory and will be retried", "dir", d.path, "operation", op, "err", err)
-}
-
-// queueForProgressNote queues the log so that the next [Manager.RunProgress] records how far it has been written.
-func (d *dataDir) queueForProgressNote(l *Log) {
-	if l.dirty.Swap(true) {
-		return
-	}
-	d.dirtyMu.Lock()
-	defer d.dirtyMu.Unlock()
-	d.dirty = append(d.dirty, l)
-}
-
-// noteDeleted remembers that the checkpoints may still have entries for a deleted log.
-func (d *dataDir) noteDeleted(tp protocol.TopicPartition) {
+// markDeleted remembers that the checkpoints may still have entries for a deleted log.
+func (d *dataDir) markDeleted(tp protocol.TopicPartition) {
 	d.deleted[tp] = true
-	d.markWatermarkCheckpointStale() // otherwise the next start would find the stale entry and consider the partition absent
+	d.HighWatermarks.MarkStale() // otherwise the next start would find the stale entry and consider the partition absent
 }
 
 // purgeDeletedFromCheckpoints rewrites the checkpoints before a partition is created, if they may have entries for a deleted
 // partition of the same name. Those entries would be wrong for the new one.
 func (d *dataDir) purgeDeletedFromCheckpoints(tp protocol.TopicPartition) error {
-	if err := d.replaceCheckpoints(); err != nil || !d.deleted[tp] {
+	if err := d.ReplaceCheckpoints(); err != nil || !d.deleted[tp] {
 		return err
 	}
-	err := d.writeCheckpoints()
+	err := d.StoreCheckpoints()
 	if err == nil {
 		clear(d.deleted)
 	}
 	return err
 }
 
-// takeProgressNoteQueue returns the logs that queueForProgressNote has queued, and empties the queue.
-func (d *dataDir) takeProgressNoteQueue() []*Log {
-	d.dirtyMu.Lock()
-	defer d.dirtyMu.Unlock()
-	dirty := d.dirty
-	d.dirty = nil
-	for _, l := range dirty {
-		l.dirty.Store(false)
-	}
-	return dirty
+// logs returns the current logs in the directory.
+func (d *dataDir) logs() []*Log {
+	return slices.DeleteFunc(d.manager.currentLogs(), func(l *Log) bool { return !d.has(l) })
 }
 
-// createAndLock creates the directory if need be and locks it.
-func (d *dataDir) createAndLock() error {
-	fsys := d.manager.opts.FS
-	info, err := fsys.Stat(d.path)
-	switch {
-	case isNotExist(err):
-		if err := fsys.MkdirAll(d.path, 0o755); err != nil {
-			return d.fail("create", err)
+// UnloadedLogError returns the load error of a log that could not be loaded and may be in the given set, or nil if there is no such
+// log. A journal file with records of such a log must be kept, because the next startup may be able to load the log and will
+// need them. A damaged journal may have had records of any log, and the next start has to find that damage again.
+func (d *dataDir) UnloadedLogError(named map[journal.Key]bool) error {
+	d.manager.mu.RLock()
+	defer d.manager.mu.RUnlock()
+	for tp, failure := range d.manager.broken {
+		if failure.Dir != d.Path || failure.log == nil {
+			continue
 		}
-		if err := fsys.SyncDir(filepath.Dir(d.path)); err != nil {
-			return d.fail("create", err)
+		if d.Journal.MayLackRecords {
+			return failure
 		}
-	case err != nil:
-		return d.fail("open", err)
-	case !info.IsDir():
-		return d.fail("open", errors.New("it is not a directory"))
-	}
-	lock, err := fsys.Lock(filepath.Join(d.path, lockName))
-	if isLockHeldError(err) {
-		return &InUseError{Dir: d.path}
-	}
-	if err != nil {
-		return d.fail("lock", err)
-	}
-	d.lock = lock
-	d.progress.bootID = d.manager.opts.BootID
-	if mounted, ok := fsys.(interface{ MountID(string) string }); ok {
-		d.progress.mountID = mounted.MountID(d.path)
+		for key := range named { // compare only partition numbers, because the log's topic id may be unreadable
+			if key.Partition == tp.Partition {
+				return failure
+			}
+		}
 	}
 	return nil
-}
-
-// InUseError reports that another process holds the lock on a data directory.
-type InUseError struct{ Dir string }
-
-func (e *InUseError) Error() string {
-	return fmt.Sprintf("data directory %s is in use: its .lock is held by another process, which may be a running broker", e.Dir)
-}
-
-// markWatermarkCheckpointStale marks the high watermark checkpoint as out of date.
-func (d *dataDir) markWatermarkCheckpointStale() {
-	if !d.highWatermarks.changed.Load() {
-		d.highWatermarks.changed.Store(true)
-	}
-}
-
-// unlock releases the directory's file lock, so that another process can use the directory.
-func (d *dataDir) unlock() {
-	if d.lock != nil {
-		_ = d.lock.Close()
-		d.lock = nil
-	}
-}
-
-// isLockHeldError reports whether a lock could not be taken because it is held already.
-func isLockHeldError(err error) bool {
-	return errors.Is(err, syscall.EWOULDBLOCK)
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -46,14 +48,14 @@ func TestFullDiskRecoversWithoutAnAppend(t *testing.T) {
 		})
 		l, err := m.Create(testPartition, protocol.UUID{1}, nil, "/a")
 		noError(t, err)
-		time.Sleep(2 * probeInterval)
+		time.Sleep(2 * datadir.ProbeInterval)
 		isFull.Store(true)
 		if _, err := appendNumber(l); err == nil {
 			t.Fatal("a full disk takes a record")
 		}
 		for _, want := range []bool{true, false} {
 			isFull.Store(want)
-			time.Sleep(3 * probeInterval)
+			time.Sleep(3 * datadir.ProbeInterval)
 			if full := m.Dirs()[0].Full; (full != nil) != want {
 				t.Errorf("the disk is full: %v, and the directory reports %v", want, full)
 			}
@@ -81,7 +83,7 @@ func TestProbeReportsTheShareOfASlowDisk(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
-					if op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, probeName) {
+					if op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, datadir.ProbeName) {
 						time.Sleep(tt.delayAt(time.Since(began)))
 					}
 					return nil
@@ -106,8 +108,8 @@ func TestAppendsDoNotPileUpBehindAHangingDisk(t *testing.T) {
 		logs, blocked int
 		waitsFirst    bool
 	}{
-		"one log, before the disk is overdue": {logs: 1, blocked: 1 + maxBlockedPerLog},
-		"many logs, while it is overdue":      {logs: 40, blocked: maxBlockedPerDir, waitsFirst: true},
+		"one log, before the disk is overdue": {logs: 1, blocked: 1 + replica.MaxBlockedPerLog},
+		"many logs, while it is overdue":      {logs: 40, blocked: replica.MaxBlockedPerDir, waitsFirst: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -123,7 +125,7 @@ func TestAppendsDoNotPileUpBehindAHangingDisk(t *testing.T) {
 			resume := sync.OnceFunc(hang.Unlock)
 			defer resume()
 			if tt.waitsFirst {
-				testkit.Eventually(t, "an overdue probe", m.dirs[0].probe.isOverdue.Load)
+				testkit.Eventually(t, "an overdue probe", m.dirs[0].Probe.IsOverdue.Load)
 			}
 			const appends = 40
 			var rejected, appended atomic.Int32
@@ -132,7 +134,7 @@ func TestAppendsDoNotPileUpBehindAHangingDisk(t *testing.T) {
 				batch := testBatch(t, 1, 10, 1000)
 				running.Go(func() {
 					_, err := logs[i%len(logs)].Append(batch, AppendOptions{RequestVersion: 9})
-					if errors.Is(err, ErrStalled) {
+					if errors.Is(err, replica.ErrStalled) {
 						rejected.Add(1)
 					} else if err == nil {
 						appended.Add(1)
@@ -148,7 +150,7 @@ func TestAppendsDoNotPileUpBehindAHangingDisk(t *testing.T) {
 			if int(appended.Load()) != tt.blocked {
 				t.Errorf("%d appends have ended after the stall, want %d", appended.Load(), tt.blocked)
 			}
-			testkit.Eventually(t, "the end of the stall", func() bool { return !m.dirs[0].probe.isOverdue.Load() })
+			testkit.Eventually(t, "the end of the stall", func() bool { return !m.dirs[0].Probe.IsOverdue.Load() })
 			mustAppend(t, logs[0], testBatch(t, 1, 10, 1000))
 		})
 	}

@@ -45,7 +45,7 @@
 //
 // The packages below log/internal know neither a Log nor a Manager: vfs (the file system), index (the three indexes of a
 // segment), producer (producer state and its snapshots), checkpoint (offsets, leader epochs and other small files), offsetmap
-// (the keys that compaction has seen) and tailcopy (a copy of the end of a file in memory).
+// (the keys that compaction has seen) and endcopy (a copy of the end of a file in memory).
 //
 // # Resources
 //

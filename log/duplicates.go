@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"path/filepath"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -20,19 +21,19 @@ func (m *Manager) resolveDuplicates() {
 	for _, d := range m.duplicates {
 		kept, other, suffix := d.resolve()
 		m.mu.Lock()
-		m.logMapFor(kept)[kept.partition] = kept
+		m.logMapFor(kept)[kept.Partition()] = kept
 		m.mu.Unlock()
 		m.opts.Logger.Warn("a partition has two logs in the data directories, one of them is taken out of service",
-			"partition", kept.partition, "kept", kept.Dir(), "logEndOffset", kept.LogEndOffset(), "leaderEpoch", kept.LatestEpoch(),
+			"partition", kept.Partition(), "kept", kept.Dir(), "logEndOffset", kept.LogEndOffset(), "leaderEpoch", kept.LatestEpoch(),
 			"other", other.Dir(), "otherLogEndOffset", other.LogEndOffset(), "otherLeaderEpoch", other.LatestEpoch(), "renamedTo", suffix)
 		if err := m.closeAndRenameLogs(suffix, other); err != nil {
-			m.opts.Logger.Error("cannot rename the second log of a partition", "partition", other.partition, "dir", other.Dir(), "err", err)
+			m.opts.Logger.Error("cannot rename the second log of a partition", "partition", other.Partition(), "dir", other.Dir(), "err", err)
 		}
 	}
 	m.duplicates = nil
 	for future := range m.Futures() {
-		if l := m.Get(future.partition); l != nil && l.location.Load().dir == future.location.Load().dir {
-			_ = m.closeAndRenameLogs(deleteSuffix, m.unregisterLog(m.futures, l.partition)) // after an error the next start tries again
+		if l := m.Get(future.Partition()); l != nil && filesOf(l).DataDir == filesOf(future).DataDir {
+			_ = m.closeAndRenameLogs(datadir.DeleteSuffix, m.unregisterLog(m.futures, l.Partition())) // after an error the next start tries again
 		}
 	}
 }
@@ -41,22 +42,22 @@ func (m *Manager) resolveDuplicates() {
 func (d duplicateLogs) resolve() (kept, other *Log, otherSuffix string) {
 	a, b := d.first, d.second
 	if a.IsFuture() {
-		return a, b, deleteSuffix // both are copies of the current log
+		return a, b, datadir.DeleteSuffix // both are copies of the current log
 	}
-	if a.createdNs() > b.createdNs() {
+	if createdNs(a) > createdNs(b) {
 		a, b = b, a
 	}
 	// b is the newer log. Either the replica was moved there, or b belongs to a newer topic with the same name.
 	if a.TopicID() != b.TopicID() && !a.TopicID().IsZero() && !b.TopicID().IsZero() {
-		return b, a, straySuffix
+		return b, a, datadir.StraySuffix
 	}
 	switch order := cmp.Or(cmp.Compare(a.LatestEpoch(), b.LatestEpoch()), cmp.Compare(a.LogEndOffset(), b.LogEndOffset())); {
 	case order > 0:
-		return a, b, straySuffix
+		return a, b, datadir.StraySuffix
 	case order < 0 || !endWithSameBatch(a, b):
-		return b, a, straySuffix
+		return b, a, datadir.StraySuffix
 	}
-	return b, a, deleteSuffix
+	return b, a, datadir.DeleteSuffix
 }
 
 // endWithSameBatch reports whether two logs end with the same batch, written in the same leader epoch. If they do, all earlier
@@ -65,13 +66,13 @@ func endWithSameBatch(a, b *Log) bool {
 	if a.Size() == 0 && b.Size() == 0 {
 		return true
 	}
-	last := a.lastBatch()
-	return last.Length > 0 && last == b.lastBatch()
+	last := lastBatch(a)
+	return last.Length > 0 && last == lastBatch(b)
 }
 
 // lastBatch is the header of the last batch, or zero if there is none that can be read.
-func (l *Log) lastBatch() (last protocol.RecordBatch) {
-	err := l.scanTail(*l.segments.Load(), l.LogEndOffset(), 1, func(h *protocol.RecordBatch) { last = *h })
+func lastBatch(l *Log) (last protocol.RecordBatch) {
+	err := producersOf(l).ScanLastBytes(filesOf(l).Segments(), l.LogEndOffset(), 1, func(h *protocol.RecordBatch) { last = *h })
 	if err != nil {
 		return protocol.RecordBatch{}
 	}
@@ -79,8 +80,8 @@ func (l *Log) lastBatch() (last protocol.RecordBatch) {
 }
 
 // createdNs is when the log's partition.metadata was written, 0 if that is unknown.
-func (l *Log) createdNs() int64 {
-	info, err := l.fs().Stat(filepath.Join(l.Dir(), PartitionMetadataName))
+func createdNs(l *Log) int64 {
+	info, err := filesOf(l).FS.Stat(filepath.Join(l.Dir(), PartitionMetadataName))
 	if err != nil {
 		return 0
 	}

@@ -12,6 +12,10 @@ import (
 	"testing/synctest"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -20,13 +24,13 @@ import (
 func unsyncedBy(disk *crashfs.Disk, since int, dir string) (changes []crashfs.Change) {
 	for _, c := range disk.Unsynced() {
 		switch {
-		case strings.Contains(c.Path, progressName): // the notes describe only the page cache
-		case strings.Contains(c.Path, deleteSuffix+"/"), strings.Contains(c.Path, straySuffix+"/"):
-		case strings.HasSuffix(c.Path, deletedSuffix), strings.HasSuffix(c.Path, deleteSuffix):
+		case strings.Contains(c.Path, datadir.ProgressName): // the notes describe only the page cache
+		case strings.Contains(c.Path, datadir.DeleteSuffix+"/"), strings.Contains(c.Path, datadir.StraySuffix+"/"):
+		case strings.HasSuffix(c.Path, segment.DeletedSuffix), strings.HasSuffix(c.Path, datadir.DeleteSuffix):
 		case c.Kind != crashfs.Rename && strings.HasSuffix(c.Path, ".tmp"): // left by a killed process, and never read
 		case dir != "" && strings.HasPrefix(c.Path+"/", strings.TrimSuffix(dir, "/")+"/"):
 			changes = append(changes, c)
-		case strings.HasSuffix(c.Path, indexSuffix), strings.HasSuffix(c.Path, timeIndexSuffix):
+		case strings.HasSuffix(c.Path, segment.IndexSuffix), strings.HasSuffix(c.Path, segment.TimeIndexSuffix):
 			// Any operation can make the cache close a segment, which writes the index entries of earlier appends.
 		case c.Seq > since:
 			changes = append(changes, c)
@@ -41,9 +45,6 @@ func noError(t testing.TB, errs ...error) {
 		t.Fatal(err)
 	}
 }
-
-// RecoveryPoint returns the offset below which a start does not check the log.
-func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
 
 func errorOf[T any](_ T, err error) error { return err }
 
@@ -66,7 +67,7 @@ func appendCommitted(t *testing.T, l *Log, batches ...[]byte) {
 	for _, b := range batches {
 		noError(t, errorOf(l.AppendAsFollower(b, l.LeaderEpoch())))
 	}
-	l.setHighWatermark(l.LogEndOffset())
+	producersOf(l).SetHighWatermark(l.LogEndOffset())
 }
 
 func appendNumbersUpTo(t *testing.T, l *Log, end int64) {
@@ -74,7 +75,7 @@ func appendNumbersUpTo(t *testing.T, l *Log, end int64) {
 	for l.LogEndOffset() < end {
 		noError(t, errorOf(appendNumber(l)))
 	}
-	l.setHighWatermark(end)
+	producersOf(l).SetHighWatermark(end)
 }
 
 // finishMove copies the log to its future log in "/b", and swaps the two.
@@ -105,7 +106,7 @@ func TestOnlyAppendsAreLazy(t *testing.T) {
 		{"a creation", func() { m, l = startOn(t, disk, "boot-1") }},
 		{"a flush", func() { write(15); noError(t, l.Flush()) }},
 		{"the flush of a roll", func() {
-			noError(t, errorOf(l.rollLocked(l.Config(), 0, 0, 0)))
+			noError(t, replica.RepairTarget(l).Host.RollAtEndLocked())
 			m.RunRolledFlush()
 		}},
 		{"DeleteRecords", func() { noError(t, errorOf(l.DeleteRecordsTo(3))) }},
@@ -256,7 +257,7 @@ func TestStartVoidsOldProgressNotes(t *testing.T) {
 	m.RunCheckpoint()
 	kill(m)
 	if _, l = open(); l.EpochForOffset(2) != 2 {
-		t.Errorf("offset 2 was written in epoch 2, and the log has %v", l.epochs.Load().Entries())
+		t.Errorf("offset 2 was written in epoch 2, and the log has %v", filesOf(l).Epochs.Load().Entries())
 	}
 }
 
@@ -274,7 +275,7 @@ func TestProgressNotesAreIgnoredAfterAnotherMount(t *testing.T) {
 	m, l := startOn(t, mountedFS{disk, "1"}, "boot-1")
 	appendNumbersUpTo(t, l, 12)
 	m.RunProgress()
-	noError(t, syncIfExists(disk, "/a/"+progressName))
+	noError(t, vfs.SyncIfExists(disk, "/a/"+datadir.ProgressName))
 	disk.SyncNames()
 	for seed := range uint64(100) {
 		_, l = startOn(t, mountedFS{disk.AfterPowerCut(seed), "2"}, "boot-1")
@@ -373,12 +374,12 @@ func TestStartOnFullDiskServesReads(t *testing.T) {
 	fsys.failAfter(1, 0, syscall.ENOSPC)
 	m, l = startOn(t, fsys, "boot-1")
 	noError(t, checkNumbers(l, 0, 4))
-	m.dirs[0].recheckSpaceIfFull()
+	m.dirs[0].RecheckSpaceIfFull()
 	if _, err := appendNumber(l); err == nil {
 		t.Error("a record was appended under the old checkpoints")
 	}
 	fsys.repair()
-	m.dirs[0].recheckSpaceIfFull()
+	m.dirs[0].RecheckSpaceIfFull()
 	appendNumbersUpTo(t, l, 5)
 }
 
@@ -397,7 +398,7 @@ func TestJournalIsKeptForBrokenLogWithBrokenFutureLog(t *testing.T) {
 		fsys := faultyOn(disk.Synced())
 		fsys.failOpensAfter(1, 1<<30, syscall.EMFILE)
 		fsys.failIn = "/a/t-0/"
-		noError(t, fsys.disk.Mkdir(future.Dir()+"/"+segmentName(1, logSuffix), 0o755))
+		noError(t, fsys.disk.Mkdir(future.Dir()+"/"+segment.FileName(1, segment.LogSuffix), 0o755))
 		m = testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS, o.BootID = []string{"/a", "/b"}, fsys, "boot-2" })
 		if m.Get(testPartition) != nil || m.Future(testPartition) != nil {
 			t.Fatal("a log was loaded")

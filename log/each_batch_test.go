@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 func TestEachBatchPassesOnlyAcceptedLosses(t *testing.T) {
@@ -31,12 +33,12 @@ func TestEachBatchPassesOnlyAcceptedLosses(t *testing.T) {
 			for range 20 {
 				mustAppend(t, l, testBatch(t, 1, 100, 1))
 			}
-			path := filepath.Join(dir, "t-0", segmentName(0, logSuffix))
+			path := filepath.Join(dir, "t-0", segment.FileName(0, segment.LogSuffix))
 			b, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
 			}
-			size := len(b) / int((*l.segments.Load())[1].baseOffset)
+			size := len(b) / int(filesOf(l).Segments()[1].BaseOffset)
 			tt.damage(b[3*size:])
 			if err := os.WriteFile(path, b, 0o644); err != nil {
 				t.Fatal(err)
@@ -54,7 +56,7 @@ func TestEachBatchPassesOnlyAcceptedLosses(t *testing.T) {
 			err = load()
 			if d, ok := errors.AsType[*DamageError](err); ok {
 				damaged = append(damaged, fmt.Sprintf("%d-%d", d.From, d.To))
-				if err = l.AcceptLoss(d.From, d.To); err == nil {
+				if err = markAccepted(l, d.From, d.To); err == nil {
 					err = load()
 				}
 			}

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -46,7 +47,7 @@ func TestSeparateEmptyBatches(t *testing.T) {
 			}
 			check(func(offset int64) (FetchData, error) { return l.ReadLocal(offset, 1<<20, UpToLogEnd, true) })
 			check(func(offset int64) (FetchData, error) {
-				l.emptyBatchesEnd.Store(0) // as after a restart
+				private[atomic.Int64](filesOf(l), "emptyBatchesEnd").Store(0) // as after a restart
 				return l.ReadVerified(offset, 1<<20, UpToLogEnd)
 			})
 		})

@@ -118,7 +118,7 @@ func TestChangedBitOfEncryptedLogIsNeverServed(t *testing.T) {
 			file.WriteAt(changed, 0)
 			got, err := consume(l)
 			isRejected := errors.Is(err, ErrDamaged) || errors.Is(err, protocol.ErrCorruptMessage) // the latter for an unknown key
-			noError(t, l.clearDamage(0, l.LogEndOffset()))
+			noError(t, filesOf(l).ClearDamage(0, l.LogEndOffset()))
 			if !isRejected || !strings.Contains(err.Error(), path) || !bytes.HasPrefix(want, got) {
 				t.Fatalf("byte %d of the batch at %d, bit %d: %d bytes were served, then %v", i/16, start, i%8, len(got), err)
 			}
@@ -134,7 +134,7 @@ func TestEncryptedLogRejectsForeignBatches(t *testing.T) {
 		"of another partition": protocol.AppendSealed(nil, batch, testPartition.Partition+1, cfg.Cipher),
 		"of another topic":     protocol.AppendSealed(nil, batch, testPartition.Partition, encryptedConfig().Cipher),
 	} {
-		if got, err := cfg.appendOpened(nil, foreign, testPartition.Partition); err == nil || len(got) > 0 {
+		if got, err := cfg.AppendOpened(nil, foreign, testPartition.Partition); err == nil || len(got) > 0 {
 			t.Errorf("a batch %s is served", name)
 		}
 	}
@@ -192,7 +192,7 @@ func TestCompactionSealsOlderRecordsToo(t *testing.T) {
 func TestSealAndOpenAllocateNothing(t *testing.T) {
 	cfg, batch, buf := encryptedConfig(), testBatch(t, 10, 100, 1000), make([]byte, 0, 4096)
 	if n := testing.AllocsPerRun(100, func() {
-		if _, err := cfg.appendOpened(buf, protocol.AppendSealed(buf, batch, 0, cfg.Cipher), 0); err != nil {
+		if _, err := cfg.AppendOpened(buf, protocol.AppendSealed(buf, batch, 0, cfg.Cipher), 0); err != nil {
 			t.Fatal(err)
 		}
 	}); n > 0 && !raceEnabled {

@@ -42,7 +42,7 @@ func TestLeaderEpochsSurviveAKill(t *testing.T) {
 						l.Flush()
 					}
 				case 4:
-					if !l.leading.Load() && leaderEpoch >= 0 && l.LogEndOffset() > 0 {
+					if !l.LeadsIn(l.LeaderEpoch()) && leaderEpoch >= 0 && l.LogEndOffset() > 0 {
 						if _, err := l.TruncateTo(max(0, l.LogEndOffset()-r.Int64N(5)), leaderEpoch); err != nil {
 							t.Fatal(err)
 						}
@@ -52,7 +52,7 @@ func TestLeaderEpochsSurviveAKill(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					if l.leading.Load() {
+					if l.LeadsIn(l.LeaderEpoch()) {
 						_, err = l.Append(batch, AppendOptions{LeaderEpoch: leaderEpoch, RequestVersion: 9})
 					} else if leaderEpoch >= 0 { // a leader's older batches come first
 						epoch := max(0, l.EpochForOffset(l.LogEndOffset()-1), leaderEpoch-r.Int32N(3))

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -162,8 +164,8 @@ func TestShortageTakesNothingOffline(t *testing.T) {
 			m.RunCheckpoint()
 			m.RunRetention()
 			m.RunDeletions()
-			if err := l.Flush(); err != nil || l.RecoveryPoint() != int64(appended) {
-				t.Errorf("%d of %d records are synced: %v", l.RecoveryPoint(), appended, err)
+			if err := l.Flush(); err != nil || diskOf(l).RecoveryPoint() != int64(appended) {
+				t.Errorf("%d of %d records are synced: %v", diskOf(l).RecoveryPoint(), appended, err)
 			}
 			checkBatches(t, l)
 			kill(m)
@@ -295,13 +297,13 @@ func TestFilesThatCannotBeRemovedTakeNothingOffline(t *testing.T) {
 		}
 		checkBatches(t, l)
 	}
-	first := segmentName(0, logSuffix)
+	first := segment.FileName(0, segment.LogSuffix)
 	held(first)
 	inService("with the first segment held")
 	if l.LocalStartOffset() == 0 {
 		t.Error("retention did not move the log's start")
 	}
-	held(first + deletedSuffix)
+	held(first + segment.DeletedSuffix)
 	inService("with the first segment renamed, but not removed")
 	start := l.LocalStartOffset()
 	m.RunStartCheckpoint()
@@ -312,7 +314,7 @@ func TestFilesThatCannotBeRemovedTakeNothingOffline(t *testing.T) {
 	}
 	l.SetConfig(cfg)
 	inService("after a start")
-	if _, err := os.Stat(dir + "/t-0/" + first + deletedSuffix); err != nil {
+	if _, err := os.Stat(dir + "/t-0/" + first + segment.DeletedSuffix); err != nil {
 		t.Error(err)
 	}
 
@@ -401,7 +403,7 @@ func TestFailedWriteOfFollowerLeavesNoEpochs(t *testing.T) {
 		t.Errorf("epoch 2 ends at %d, as epoch %d; the newest is %d", end, epoch, l.LatestEpoch())
 	}
 	fsys.set(nil)
-	clock.advance(fullRetryMs * time.Millisecond)
+	clock.advance(datadir.FullRetryMs * time.Millisecond)
 	if err := append1(batchOf(2, 2), batchOf(3, 3)); err != nil {
 		t.Fatal(err)
 	}
@@ -417,7 +419,7 @@ func TestFollowerBeginsInsideBatchAfterFullDisk(t *testing.T) {
 	l := testLog(t, testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS, o.Now = fsys, clock.Now }), nil)
 	noError(t, l.BecomeFollower(0))
 	noError(t, l.TruncateFullyAndStartAt(1, 0))
-	noError(t, l.manager.dirs[0].writeCheckpoints())
+	noError(t, managerOf(l).dirs[0].StoreCheckpoints())
 	batch := testBatch(t, 2, 10, 1) // offsets 0 and 1; the leader has deleted the first
 	binary.BigEndian.PutUint32(batch[12:], 0)
 	fsys.set(failsWith(syscall.ENOSPC, "write"))
@@ -428,7 +430,7 @@ func TestFollowerBeginsInsideBatchAfterFullDisk(t *testing.T) {
 	if err := l.TruncateFullyAndStartAt(1, 0); err != nil {
 		t.Fatal(err)
 	}
-	clock.advance(fullRetryMs * time.Millisecond)
+	clock.advance(datadir.FullRetryMs * time.Millisecond)
 	if _, err := l.AppendFetched(batch, 1, 0); err != nil || l.LogEndOffset() != 2 {
 		t.Errorf("%v; the log ends at %d", err, l.LogEndOffset())
 	}

@@ -69,7 +69,7 @@ func sourcesWithInterleavedMutexes(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if sources["log.go"] == "" {
+	if sources["internal/segment/set.go"] == "" {
 		t.Fatal("the mutex of Log is not replaced, so no history would run the background goroutines")
 	}
 	return sources

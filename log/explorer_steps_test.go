@@ -12,6 +12,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -85,17 +87,17 @@ func (p *process) create(part *partitionModel) *violation {
 // checkCheckpoints asserts that no checkpoint on the disk has an offset above the log's own. It is called after the operations
 // that lower offsets. A start on a full disk is exempt, because it rejects appends until it has written the checkpoints.
 func (p *process) checkCheckpoints(part *partitionModel, l *Log) {
-	d := l.location.Load().dir
-	if p.concurrent || !d.claimed.Load() {
+	d := filesOf(l).DataDir
+	if p.concurrent || !d.Claimed.Load() {
 		return
 	}
-	limits := map[string]int64{RecoveryPointCheckpointName: l.RecoveryPoint(), LogStartCheckpointName: l.LocalStartOffset()}
+	limits := map[string]int64{RecoveryPointCheckpointName: diskOf(l).RecoveryPoint(), LogStartCheckpointName: l.LocalStartOffset()}
 	if p.failUntil.IsZero() { // after an error, these two are corrected later
 		limits[HighWatermarkCheckpointName], limits[CleanerOffsetCheckpointName] = l.HighWatermark(), l.LogEndOffset()
 	}
 	synced := p.disk.Synced()
 	for _, name := range slices.Sorted(maps.Keys(limits)) {
-		offsets, _ := checkpoint.NewFile(synced, d.path+"/"+name).Read()
+		offsets, _ := checkpoint.NewFile(synced, d.Path+"/"+name).Read()
 		if offsets[part.tp] > limits[name] {
 			p.fail(part, violationf("a checkpoint is ahead of its log", "%s has %d, the log %d", name, offsets[part.tp], limits[name]))
 		}
@@ -203,7 +205,7 @@ func (p *process) deleteRecords(part *partitionModel, l *Log) {
 
 // append writes one batch as the leader, or up to three as a follower.
 func (p *process) append(part *partitionModel, l *Log) {
-	count, leads, end := 1, l.leading.Load(), l.LogEndOffset()
+	count, leads, end := 1, l.LeadsIn(l.LeaderEpoch()), l.LogEndOffset()
 	if !leads {
 		count = 1 + p.r.IntN(3)
 	}
@@ -334,8 +336,8 @@ func (p *process) truncate(part *partitionModel, l *Log) {
 
 // compactOnce runs one pass. It may fail for an injected error, but no history damages a batch or a transaction index.
 func (p *process) compactOnce() {
-	_, err := p.m.cleaner.CleanOnce(context.Background())
-	if errors.Is(err, index.ErrCorruptTxnIndex) || errors.Is(err, errBatchOffsets) {
+	_, err := p.m.Cleaner().CleanOnce(context.Background())
+	if errors.Is(err, index.ErrCorruptTxnIndex) || errors.Is(err, segment.ErrBatchOffsets) {
 		p.fail(p.parts[0], violationf("compaction finds damage", "%v", err))
 	}
 }
@@ -354,7 +356,7 @@ func (p *process) background() {
 		{"producers expire", func() { time.Sleep(producerExpiration + time.Second); p.m.RunProducerExpiration() }},
 		{"snapshots", func() {
 			for _, l := range p.m.currentLogs() {
-				l.snapshotBytes += snapshotEvery / 2
+				producersOf(l).SnapshotBytes += replay.SnapshotEvery / 2
 			}
 		}},
 	}

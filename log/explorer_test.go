@@ -22,6 +22,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/log/internal/logtest"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -151,7 +152,7 @@ func newHistory(seed uint64) *history {
 			h.has[trait.name] = true
 		}
 	}
-	_, h.concurrent = any(&new(Log).mu).(*logtest.InterleavedMutex)
+	_, h.concurrent = any(&new(segment.Set).Mu).(*logtest.InterleavedMutex)
 	h.journalSize, h.maxOpen = 200+h.r.Int64N(3000), 1+h.r.IntN(8)
 	return h
 }
@@ -316,7 +317,7 @@ func (p *process) before(op crashfs.Op) error {
 		p.pause()
 	}
 	if op.Changes && !p.isCopy && p.next == nil {
-		if strings.HasSuffix(op.To, logSuffix+swapSuffix) && p.r.IntN(3) == 0 {
+		if strings.HasSuffix(op.To, segment.LogSuffix+segment.SwapSuffix) && p.r.IntN(3) == 0 {
 			p.aimFaults(12)
 		}
 		p.changes++
@@ -438,7 +439,7 @@ func (p *process) run() {
 	p.tracef("== start")
 	var err error
 	if p.m, err = OpenManager(context.Background(), p.options()); err == nil {
-		defer p.m.wg.Wait()
+		defer p.m.env.Background.Wait()
 		defer p.m.cancel()
 	}
 	if isFull && (err != nil || p.m.Failures() > 0 || len(p.m.broken) > 0) {
@@ -511,7 +512,7 @@ func (p *process) stop() {
 	if p.next == nil && p.diskFailed && !p.has["syncall"] {
 		// Only the mark in the progress file informs the next start of a failed sync, see inject.
 		p.m.cancel()
-		p.m.wg.Wait()
+		p.m.env.Background.Wait()
 	}
 	logtest.BeforeLock = nil
 	p.die("has stopped")

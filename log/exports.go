@@ -2,8 +2,16 @@ package log
 
 import (
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/cleaner"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/repair"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
@@ -66,3 +74,97 @@ func ParseProducerSnapshot(b []byte) ([]ProducerSnapshotEntry, error) {
 func ReplaceFile(fsys FS, path string, content []byte) error {
 	return vfs.ReplaceFile(fsys, path, content)
 }
+
+// The types of the parts.
+type (
+	CleanerOptions        = cleaner.Options
+	RemovalLimit          = cleaner.RemovalLimit
+	RemovalQuery          = cleaner.RemovalQuery
+	CompactionBounds      = datadir.CompactionBounds
+	DiskFullError         = datadir.DiskFullError
+	InUseError            = datadir.InUseError
+	OldLog                = datadir.OldLog
+	StorageError          = datadir.StorageError
+	Copy                  = repair.Copy
+	CopyReader            = repair.CopyReader
+	LostMarker            = repair.LostMarker
+	NoCopyError           = repair.NoCopyError
+	ProducerUsage         = replay.ProducerUsage
+	AbortedTransaction    = replica.AbortedTransaction
+	AppendInfo            = replica.AppendInfo
+	AppendOptions         = replica.AppendOptions
+	FetchData             = replica.FetchData
+	GroupAppend           = replica.GroupAppend
+	Log                   = replica.Log
+	NextRecord            = replica.NextRecord
+	OffsetOutOfRangeError = replica.OffsetOutOfRangeError
+	PendingError          = replica.PendingError
+	Remote                = replica.Remote
+	RemoteBlock           = replica.RemoteBlock
+	RemoteOffsets         = replica.RemoteOffsets
+	StartChange           = replica.StartChange
+	Verification          = replica.Verification
+	Config                = segment.Config
+	CorruptBatchError     = segment.CorruptBatchError
+	Damage                = segment.Damage
+	DamageError           = segment.DamageError
+	Durability            = segment.Durability
+	EndedDamage           = segment.EndedDamage
+	OffsetRange           = segment.OffsetRange
+	Region                = segment.Region
+	TimestampOffset       = segment.TimestampOffset
+	UpTo                  = segment.UpTo
+)
+
+// The constants of the parts.
+const (
+	MaxCompactedSegmentSize        = cleaner.MaxCompactedSegmentSize
+	CleanerOffsetCheckpointName    = datadir.CleanerOffsetCheckpointName
+	HighWatermarkCheckpointName    = datadir.HighWatermarkCheckpointName
+	LogStartCheckpointName         = datadir.LogStartCheckpointName
+	RecoveryPointCheckpointName    = datadir.RecoveryPointCheckpointName
+	JournalDirName                 = journal.DirName
+	Aborted                        = repair.Aborted
+	Committed                      = repair.Committed
+	UnknownOutcome                 = repair.UnknownOutcome
+	ProducerRetryWindow            = replay.ProducerRetryWindow
+	AnyTimestamp                   = replica.AnyTimestamp
+	EnoughBytes                    = replica.EnoughBytes
+	TimestampEarliest              = replica.TimestampEarliest
+	TimestampEarliestLocal         = replica.TimestampEarliestLocal
+	TimestampEarliestPendingUpload = replica.TimestampEarliestPendingUpload
+	TimestampLatest                = replica.TimestampLatest
+	TimestampLatestTiered          = replica.TimestampLatestTiered
+	TimestampMax                   = replica.TimestampMax
+	CompressionLevelDefault        = segment.CompressionLevelDefault
+	DurableAuto                    = segment.DurableAuto
+	DurableOff                     = segment.DurableOff
+	DurableOn                      = segment.DurableOn
+	Forever                        = segment.Forever
+	MaxEndedDamage                 = segment.MaxEndedDamage
+	SegmentOverhead                = segment.SegmentOverhead
+	UpToHighWatermark              = segment.UpToHighWatermark
+	UpToLastStable                 = segment.UpToLastStable
+	UpToLogEnd                     = segment.UpToLogEnd
+)
+
+// The errors of the parts, and their functions that need no log.
+var (
+	ErrClosed              = datadir.ErrClosed
+	ErrTruncated           = durable.ErrTruncated
+	CopyOfFetch            = repair.CopyOfFetch
+	ErrRepairOutdated      = repair.ErrRepairOutdated
+	ErrTooManyMarkers      = repair.ErrTooManyMarkers
+	ErrTxnUndecided        = repair.ErrTxnUndecided
+	AwaitPending           = replica.AwaitPending
+	ErrGapBeforeLog        = replica.ErrGapBeforeLog
+	ErrRemoteUnavailable   = replica.ErrRemoteUnavailable
+	ErrStaleLeaderEpoch    = replica.ErrStaleLeaderEpoch
+	ErrUnknownLog          = replica.ErrUnknownLog
+	RaiseLocalStartOffsets = replica.RaiseLocalStartOffsets
+	DefaultConfig          = segment.DefaultConfig
+	ErrDamaged             = segment.ErrDamaged
+	IsLossBatch            = segment.IsLossBatch
+	IsSegmentName          = segment.IsSegmentName
+	LossBatch              = segment.LossBatch
+)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -29,7 +31,7 @@ type cachedFile struct {
 
 func (c cachedFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	f, err := c.OS.OpenFile(name, flag, perm)
-	if err == nil && strings.HasSuffix(name, logSuffix) {
+	if err == nil && strings.HasSuffix(name, segment.LogSuffix) {
 		f = cachedFile{f, c}
 	}
 	return f, err
@@ -81,7 +83,7 @@ func TestStartAfterAFailedSyncChecksTheLog(t *testing.T) {
 			}
 			kill(m)
 			// The kernel has dropped some pages of the first segment.
-			path := filepath.Join(dir, "t-0", segmentName(0, logSuffix))
+			path := filepath.Join(dir, "t-0", segment.FileName(0, segment.LogSuffix))
 			b, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
@@ -146,7 +148,7 @@ func TestStartAfterAFailedSyncWritesTheLogAgain(t *testing.T) {
 	if end := m.Get(testPartition).LogEndOffset(); end != 20 {
 		t.Fatalf("the log ends at %d", end)
 	}
-	path := "/data/t-0/" + segmentName(0, logSuffix)
+	path := "/data/t-0/" + segment.FileName(0, segment.LogSuffix)
 	if synced, all := contentOf(t, fsys.disk.Synced(), path), contentOf(t, fsys, path); string(synced) != string(all) {
 		t.Errorf("%d of %d bytes were synced", len(synced), len(all))
 	}
@@ -163,7 +165,7 @@ func TestStartFindsASyncThatFailedWhenTheProcessWasKilled(t *testing.T) {
 		if dead.Load() {
 			return errNoPower
 		}
-		if failing.Load() && op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, logSuffix) {
+		if failing.Load() && op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, segment.LogSuffix) {
 			dead.Store(true)
 			return crashfs.Midway(syscall.EIO)
 		}
@@ -181,10 +183,10 @@ func TestStartFindsASyncThatFailedWhenTheProcessWasKilled(t *testing.T) {
 	kill(m)
 
 	fsys := faultyOn(disk.AfterKill())
-	if l = open(fsys).Get(testPartition); l.RecoveryPoint() != 20 {
-		t.Fatalf("the recovery point is %d", l.RecoveryPoint())
+	if l = open(fsys).Get(testPartition); diskOf(l).RecoveryPoint() != 20 {
+		t.Fatalf("the recovery point is %d", diskOf(l).RecoveryPoint())
 	}
-	path := "/data/t-0/" + segmentName(0, logSuffix)
+	path := "/data/t-0/" + segment.FileName(0, segment.LogSuffix)
 	if synced, all := contentOf(t, fsys.disk.Synced(), path), contentOf(t, fsys, path); string(synced) != string(all) {
 		t.Errorf("%d of %d bytes are on the disk", len(synced), len(all))
 	}
@@ -195,7 +197,7 @@ func TestFailureIsMarkedBeforeItCanBeSeen(t *testing.T) {
 	var manager atomic.Pointer[Manager]
 	var seenBefore atomic.Bool
 	fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
-		if m := manager.Load(); m != nil && strings.Contains(op.Path, progressName) && m.Failures() > 0 {
+		if m := manager.Load(); m != nil && strings.Contains(op.Path, datadir.ProgressName) && m.Failures() > 0 {
 			seenBefore.Store(true)
 		}
 		return nil
@@ -207,7 +209,7 @@ func TestFailureIsMarkedBeforeItCanBeSeen(t *testing.T) {
 	if seenBefore.Load() {
 		t.Error("the failure was counted before the progress file had its mark")
 	}
-	if mark := contentOf(t, fsys, "/data/"+progressName); !strings.HasPrefix(string(mark), progressFailed) {
+	if mark := contentOf(t, fsys, "/data/"+datadir.ProgressName); !strings.HasPrefix(string(mark), datadir.ProgressFailed) {
 		t.Errorf("the progress file has %q", mark)
 	}
 }

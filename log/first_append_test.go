@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 // indexCallsFS counts how often index files are opened or removed.
@@ -16,7 +18,7 @@ type indexCallsFS struct {
 }
 
 func (f *indexCallsFS) count(name string) {
-	if strings.HasSuffix(name, indexSuffix) || strings.HasSuffix(name, timeIndexSuffix) {
+	if strings.HasSuffix(name, segment.IndexSuffix) || strings.HasSuffix(name, segment.TimeIndexSuffix) {
 		f.calls.Add(1)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -26,8 +27,8 @@ func TestRolledSegmentsAreFlushedWhileThereAreAlwaysWaiters(t *testing.T) {
 	var next func(error)
 	next = func(err error) {
 		round++
-		if err != nil || rolled.RecoveryPoint() > 0 || round == rounds {
-			over <- rolled.RecoveryPoint() > 0
+		if err != nil || diskOf(rolled).RecoveryPoint() > 0 || round == rounds {
+			over <- diskOf(rolled).RecoveryPoint() > 0
 			return
 		}
 		if round == 1 {
@@ -71,7 +72,7 @@ func TestWaitersForTruncatedRecordsFail(t *testing.T) {
 		}
 		var results []chan error
 		for range 3 { // too large for the journal, so the log syncs its directory
-			results = append(results, waits(mustAppend(t, l, testBatch(t, 1, journalMaxTailSize, 1)).LastOffset+1))
+			results = append(results, waits(mustAppend(t, l, testBatch(t, 1, durable.MaxJournaledSize, 1)).LastOffset+1))
 		}
 		<-held // the first sync is under way
 		if err := tt.cut(l); err != nil {

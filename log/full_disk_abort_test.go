@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -28,7 +30,7 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 				t.Helper()
 				mustAppend(t, l, transactionalBatch(t, 0, producer, 0))
 				fsys.set(func(op, name string) error {
-					if op == "write" && strings.HasSuffix(name, txnIndexSuffix) {
+					if op == "write" && strings.HasSuffix(name, segment.TxnIndexSuffix) {
 						return syscall.ENOSPC
 					}
 					return nil
@@ -37,27 +39,27 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 					AppendOptions{RequestVersion: 11, Origin: OriginCoordinator}); err != nil {
 					t.Fatalf("the marker of producer %d: %v", producer, err)
 				}
-				clock.advance(2 * fullRetryMs * time.Millisecond)
+				clock.advance(2 * datadir.FullRetryMs * time.Millisecond)
 			}
 			check := func(when string) {
 				t.Helper()
-				l.setHighWatermark(l.LogEndOffset())
+				producersOf(l).SetHighWatermark(l.LogEndOffset())
 				data, err := l.ReadLocal(0, 1<<20, UpToLastStable, true)
 				if err != nil {
 					t.Fatalf("%s: %v", when, err)
 				}
 				data.Region.Release()
-				if got := data.AbortedTransactions; len(got) != 2 || got[0] != (AbortedTransaction{1, 0}) || got[1] != (AbortedTransaction{2, 2}) {
+				if got := data.AbortedTransactions; len(got) != 2 || got[0] != (AbortedTransaction{ProducerID: 1, FirstOffset: 0}) || got[1] != (AbortedTransaction{ProducerID: 2, FirstOffset: 2}) {
 					t.Errorf("%s: readers get %v", when, got)
 				}
 			}
 			abort(1)
 			abort(2)
 			check("while the disk is full")
-			if err := l.Flush(); err == nil || l.RecoveryPoint() != 0 {
-				t.Errorf("a flush says that all is synced up to %d: %v", l.RecoveryPoint(), err)
+			if err := l.Flush(); err == nil || diskOf(l).RecoveryPoint() != 0 {
+				t.Errorf("a flush says that all is synced up to %d: %v", diskOf(l).RecoveryPoint(), err)
 			}
-			l.takeProducerSnapshot()
+			producersOf(l).TakeSnapshot()
 			if l.Err() != nil || time.Since(started) > 0 {
 				t.Fatalf("%v; the log was locked for %v", l.Err(), time.Since(started))
 			}
@@ -69,11 +71,11 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 			fsys.set(nil)
 			m.RunUrgent()
 			mustAppend(t, l, testBatch(t, 1, 10, 1))
-			if err := l.Flush(); err != nil || l.RecoveryPoint() != 5 {
-				t.Errorf("a flush when there is room: %v; synced up to %d", err, l.RecoveryPoint())
+			if err := l.Flush(); err != nil || diskOf(l).RecoveryPoint() != 5 {
+				t.Errorf("a flush when there is room: %v; synced up to %d", err, diskOf(l).RecoveryPoint())
 			}
 			check("when there is room")
-			if txns, err := index.OpenTxn(fsys, l.Dir()+"/"+segmentName(0, txnIndexSuffix)).All(); len(txns) != 2 || err != nil {
+			if txns, err := index.OpenTxn(fsys, l.Dir()+"/"+segment.FileName(0, segment.TxnIndexSuffix)).All(); len(txns) != 2 || err != nil {
 				t.Errorf("the file has %v, %v", txns, err)
 			}
 		})
@@ -94,11 +96,11 @@ func TestAbortsSurviveAKillAfterAStartOnAFullDisk(t *testing.T) {
 	if _, err := appendAsLeader(l, marker, AppendOptions{RequestVersion: 11, Origin: OriginCoordinator}); err != nil {
 		t.Fatal(err)
 	}
-	l.takeProducerSnapshot()
+	producersOf(l).TakeSnapshot()
 	kill(m)
 
 	fsys.set(func(op, name string) error {
-		if op == "write" && strings.HasSuffix(name, txnIndexSuffix) {
+		if op == "write" && strings.HasSuffix(name, segment.TxnIndexSuffix) {
 			return syscall.ENOSPC
 		}
 		return nil
@@ -108,7 +110,7 @@ func TestAbortsSurviveAKillAfterAStartOnAFullDisk(t *testing.T) {
 
 	fsys.set(nil)
 	_, l = open("second")
-	l.setHighWatermark(l.LogEndOffset())
+	producersOf(l).SetHighWatermark(l.LogEndOffset())
 	data, err := l.ReadLocal(0, 1<<20, UpToLastStable, true)
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -34,7 +37,7 @@ func TestAFutureLogIsSwappedWhileItIsFlushed(t *testing.T) {
 	var swap sync.Once
 	swapped := make(chan error, 1)
 	hook := func(name string) {
-		if !strings.HasSuffix(name, checkpoint.LeaderEpochsName+".tmp") || !strings.Contains(name, futureSuffix) {
+		if !strings.HasSuffix(name, checkpoint.LeaderEpochsName+".tmp") || !strings.Contains(name, datadir.FutureSuffix) {
 			return
 		}
 		swap.Do(func() {
@@ -132,7 +135,7 @@ type heldFile struct {
 
 func (h heldFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	f, err := h.OS.OpenFile(name, flag, perm)
-	if err == nil && strings.HasPrefix(name, h.dir+"/") && strings.HasSuffix(name, logSuffix) {
+	if err == nil && strings.HasPrefix(name, h.dir+"/") && strings.HasSuffix(name, segment.LogSuffix) {
 		f = heldFile{f, h}
 	}
 	return f, err
@@ -159,7 +162,7 @@ func TestWaitersForTheDiskGoAlongWithAMove(t *testing.T) {
 	results := make(chan error, 10)
 	onDurable := func(err error) { results <- err }
 	for range 3 { // too large for the journal, so the log syncs its own files
-		l.WaitDurable(mustAppend(t, l, testBatch(t, 1, journalMaxTailSize, 1)).LastOffset+1, onDurable)
+		l.WaitDurable(mustAppend(t, l, testBatch(t, 1, durable.MaxJournaledSize, 1)).LastOffset+1, onDurable)
 	}
 	<-held.held
 	future, err := m.CreateFuture(testPartition, dirs[1])
@@ -287,14 +290,14 @@ func TestKillBetweenTheRenamesOfAMove(t *testing.T) {
 		end     int64
 		left    string // how the other's directory ends
 	}{
-		{"the logs are the same", 3, func(t *testing.T, current, future *Log) {}, 1, 3, deleteSuffix},
-		{"the logs are empty", 0, func(t *testing.T, current, future *Log) {}, 1, 0, deleteSuffix},
+		{"the logs are the same", 3, func(t *testing.T, current, future *Log) {}, 1, 3, datadir.DeleteSuffix},
+		{"the logs are empty", 0, func(t *testing.T, current, future *Log) {}, 1, 0, datadir.DeleteSuffix},
 		{"the old one was offline while the new one grew", 3, func(t *testing.T, current, future *Log) {
 			mustAppend(t, future, testBatch(t, 1, 100, 1))
-		}, 1, 4, straySuffix},
+		}, 1, 4, datadir.StraySuffix},
 		{"the new one was offline while the old one grew", 3, func(t *testing.T, current, future *Log) {
 			mustAppend(t, current, testBatch(t, 1, 100, 1))
-		}, 0, 4, straySuffix},
+		}, 0, 4, datadir.StraySuffix},
 		{"the new one is shorter, with a later leader epoch", 3, func(t *testing.T, current, future *Log) {
 			if _, err := truncateTo(future, 1); err != nil {
 				t.Fatal(err)
@@ -302,12 +305,12 @@ func TestKillBetweenTheRenamesOfAMove(t *testing.T) {
 			if _, err := appendAsLeader(future, testBatch(t, 1, 100, 1), AppendOptions{RequestVersion: 9, LeaderEpoch: 5}); err != nil {
 				t.Fatal(err)
 			}
-		}, 1, 2, straySuffix},
+		}, 1, 2, datadir.StraySuffix},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dirs := []string{t.TempDir(), t.TempDir()}
 			m, current, future := move(t, dirs, tt.records)
-			if err := future.renameFutureToCurrent(); err != nil { // the first of SwapFuture's two renames
+			if err := diskOf(future).RenameFutureToCurrent(); err != nil { // the first of SwapFuture's two renames
 				t.Fatal(err)
 			}
 			tt.after(t, current, future)
@@ -458,7 +461,7 @@ func TestCopyGoesOnWithABatchInWhichTheLogBegins(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		l.setHighWatermark(25)
+		producersOf(l).SetHighWatermark(25)
 		if _, err := l.DeleteRecordsTo(17); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -88,7 +89,7 @@ func TestPowerCutKeepsRecordsBehindGaps(t *testing.T) {
 			for range 20 {
 				mustAppend(t, l, testBatch(t, 1, 100, 1000))
 			}
-			l.setHighWatermark(l.LogEndOffset())
+			producersOf(l).SetHighWatermark(l.LogEndOffset())
 			if cleaned, err := m.Cleaner().CleanOnce(context.Background()); !cleaned || err != nil {
 				t.Fatal(cleaned, err)
 			}
@@ -100,7 +101,7 @@ func TestPowerCutKeepsRecordsBehindGaps(t *testing.T) {
 			for i := range int64(20) {
 				appendAt(t, l, 10*i, 1)
 			}
-			future, err := m.CreateFuture(testPartition, m.dirs[1].path)
+			future, err := m.CreateFuture(testPartition, m.dirs[1].Path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -158,14 +159,14 @@ func TestGapsOfEarlierVersionsAreKept(t *testing.T) {
 		appendAt(t, l, 10*i, 1)
 	}
 	want := baseOffsets(t, l)
-	segments := *l.segments.Load()
+	segments := filesOf(l).Segments()
 	kill(m)
 	os.Remove(filepath.Join(dir, RecoveryPointCheckpointName)) // they did not list a new log
 	for i, s := range segments[1:] {
-		first := want[slices.IndexFunc(want, func(offset int64) bool { return offset >= s.baseOffset })]
-		for _, suffix := range segmentSuffixes {
-			os.Remove(filepath.Join(dir, "t-0", segmentName(first, suffix)))
-			if err := os.Rename(s.path(filepath.Join(dir, "t-0"), suffix), filepath.Join(dir, "t-0", segmentName(first, suffix))); err != nil && suffix == logSuffix {
+		first := want[slices.IndexFunc(want, func(offset int64) bool { return offset >= s.BaseOffset })]
+		for _, suffix := range segment.Suffixes {
+			os.Remove(filepath.Join(dir, "t-0", segment.FileName(first, suffix)))
+			if err := os.Rename(s.Path(filepath.Join(dir, "t-0"), suffix), filepath.Join(dir, "t-0", segment.FileName(first, suffix))); err != nil && suffix == segment.LogSuffix {
 				t.Fatal(i, err)
 			}
 		}
@@ -188,20 +189,20 @@ func TestGapsOfEarlierVersionsAreKept(t *testing.T) {
 		appendAt(t, l, 200+10*i, 1)
 	}
 	all := baseOffsets(t, l)
-	segments = *l.segments.Load()
+	segments = filesOf(l).Segments()
 	lost := segments[len(segments)-3]
 	kill(m)
 	cutLastBatch(t, lost, filepath.Join(dir, "t-0"))
 	_, l = open("boot-4")
 	if got := baseOffsets(t, l); len(got) < len(want) || len(got) > len(all)-3 || !slices.Equal(got, all[:len(got)]) {
-		t.Fatalf("after the power cut that lost the end of segment %d the log has batches at\n%v, before at\n%v", lost.baseOffset, got, all)
+		t.Fatalf("after the power cut that lost the end of segment %d the log has batches at\n%v, before at\n%v", lost.BaseOffset, got, all)
 	}
 }
 
 // cutLastBatch takes the last batch off a segment's file.
-func cutLastBatch(t *testing.T, s *segment, dir string) {
+func cutLastBatch(t *testing.T, s *segment.Segment, dir string) {
 	t.Helper()
-	path := s.path(dir, logSuffix)
+	path := s.Path(dir, segment.LogSuffix)
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

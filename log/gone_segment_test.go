@@ -3,6 +3,10 @@ package log
 import (
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/log/internal/cleaner"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 // TestReadersWaitForTheSegmentThatReplacesAGoneOne stops compaction between notifying
@@ -26,16 +30,16 @@ func TestReadersWaitForTheSegmentThatReplacesAGoneOne(t *testing.T) {
 			for range 6 {
 				mustAppend(t, l, testBatch(t, 1, 100, 1000))
 			}
-			l.mu.Lock()
-			segments := *l.segments.Load()
+			filesOf(l).Mu.Lock()
+			segments := filesOf(l).Segments()
 			if len(segments) < 2 {
 				t.Fatal("one segment only")
 			}
 			old := segments[0]
-			if err := l.closeSegmentLocked(old); err != nil {
+			if err := filesOf(l).CloseSegmentLocked(old); err != nil {
 				t.Fatal(err)
 			}
-			l.markSegmentGone(old)
+			filesOf(l).MarkSegmentGone(old)
 			done := make(chan error, 1)
 			go func() { done <- read(l) }()
 			select {
@@ -46,10 +50,10 @@ func TestReadersWaitForTheSegmentThatReplacesAGoneOne(t *testing.T) {
 				done <- err
 			case <-time.After(20 * time.Millisecond):
 			}
-			replacement := newSegment(old.baseOffset, 0)
-			replacement.size.Store(old.size.Load())
-			l.setSegmentsLocked(append(segmentList{replacement}, segments[1:]...))
-			l.mu.Unlock()
+			replacement := segment.New(old.BaseOffset, 0)
+			replacement.Size.Store(old.Size.Load())
+			filesOf(l).SetSegmentsLocked(append(segment.List{replacement}, segments[1:]...))
+			filesOf(l).Mu.Unlock()
 			if err := <-done; err != nil {
 				t.Error(err)
 			}
@@ -63,11 +67,11 @@ func TestReadersWaitForTheSegmentThatReplacesAGoneOne(t *testing.T) {
 // staleLog is a log of which the cleaner has just taken the list of segments when they are
 // replaced or deleted.
 type staleLog struct {
-	*Log
-	stale []CleanableSegment
+	cleaner.Log
+	stale []cleaner.Segment
 }
 
-func (l *staleLog) CleanableSegments() []CleanableSegment {
+func (l *staleLog) CleanableSegments() []cleaner.Segment {
 	if stale := l.stale; stale != nil {
 		return stale
 	}
@@ -87,15 +91,16 @@ func TestLogWithConcurrentlyDeletedSegmentsIsCompactedLater(t *testing.T) {
 		c.SegmentSize, c.Compact, c.Delete = 300, true, false
 		c.MinDirtyRatio, c.MinCompactLag, c.MaxCompactLag = 0, time.Second, time.Hour
 	})
-	l := &staleLog{Log: testLog(t, m, cfg)}
+	l := testLog(t, m, cfg)
+	view := &staleLog{Log: replica.Cleanable(l)}
 	for range 8 {
-		mustAppend(t, l.Log, testBatch(t, 1, 100, 1000))
+		mustAppend(t, l, testBatch(t, 1, 100, 1000))
 	}
-	c, err := NewCleaner(CleanerOptions{Dirs: []string{l.DataDir()}, Logs: func(yield func(CleanableLog) bool) { yield(l) }})
+	c, err := cleaner.New(CleanerOptions{Dirs: []string{l.DataDir()}, Logs: func(yield func(cleaner.Log) bool) { yield(view) }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.stale = l.CleanableSegments()
+	view.stale = view.CleanableSegments()
 	if _, err := l.DeleteRecordsTo(4); err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +108,7 @@ func TestLogWithConcurrentlyDeletedSegmentsIsCompactedLater(t *testing.T) {
 		t.Fatalf("%d segments deleted, %v", n, err)
 	}
 	c.CleanOnce(t.Context())
-	l.stale = nil
+	view.stale = nil
 	if cleaned, err := c.CleanOnce(t.Context()); !cleaned || err != nil || c.Status().UncleanableCount != 0 {
 		t.Errorf("compacted: %v, %v; %d logs taken for uncleanable", cleaned, err, c.Status().UncleanableCount)
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -37,10 +39,10 @@ func restartDamaged(t *testing.T, stop stopKind, indexInterval int64, write func
 	if stop == cleanStop {
 		mustClose(t, m)
 	} else {
-		if err := l.segments.Load().active().open.Load().writeIndexes(); err != nil {
+		if err := filesOf(l).Segments().Active().Open.Load().WriteIndexes(); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.syncBatches(); err != nil {
+		if err := diskOf(l).SyncBatches(); err != nil {
 			t.Fatal(err)
 		}
 		m.RunProgress()
@@ -49,7 +51,7 @@ func restartDamaged(t *testing.T, stop stopKind, indexInterval int64, write func
 	if stop == powerCutStop {
 		fsys, boot = fsys.cutPower(rand.New(rand.NewPCG(1, 1))), "2"
 	}
-	fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(segment []byte) []byte {
+	fsys.damage(t, "/d/t-0/"+segment.FileName(0, segment.LogSuffix), func(segment []byte) []byte {
 		var batches [][]byte
 		for b := segment; len(b) > 0; {
 			size := sizeOfBatch(b)
@@ -100,7 +102,7 @@ func TestBatchWithDamagedHeaderIsNotServed(t *testing.T) {
 				t.Run(fmt.Sprintf("%s, %s, index interval %d", tt.name, stop, interval), func(t *testing.T) {
 					l := restartDamaged(t, stop, interval, write, tt.damage)
 					if stop != powerCutStop { // after the power cut, nothing shows that the batch was synced
-						wantHoles(t, l, 30, OffsetRange{tt.end, 30})
+						wantHoles(t, l, 30, OffsetRange{From: tt.end, To: 30})
 						return
 					}
 					if l.LogEndOffset() != tt.end {
@@ -115,7 +117,7 @@ func TestBatchWithDamagedHeaderIsNotServed(t *testing.T) {
 	for _, stop := range all {
 		l := restartDamaged(t, stop, 1<<20, write, length(8, func(size int) int { return 2 * size }))
 		if stop != powerCutStop {
-			wantHoles(t, l, 30, OffsetRange{24, 27})
+			wantHoles(t, l, 30, OffsetRange{From: 24, To: 27})
 		} else if l.Size() != 8*int64(len(testBatch(t, 3, 100, 1000))) {
 			t.Errorf("%s: the log keeps a batch whose length includes the next one", stop)
 		}
@@ -153,7 +155,7 @@ func TestGapsAreNotTakenForDamagedOffsets(t *testing.T) {
 		},
 		"legacy wrappers": func(l *Log) {
 			for _, offset := range []int64{4, 5, 9, 30} {
-				if _, err := l.AppendAsFollower(legacyWrapper(offset), noLeaderEpoch); err != nil {
+				if _, err := l.AppendAsFollower(legacyWrapper(offset), replica.NoLeaderEpoch); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -186,7 +188,7 @@ func TestDamagedLeaderEpochKeepsTheEpochsOfTheLog(t *testing.T) {
 		for _, epoch := range []uint32{0, 1 << 20} {
 			l := restartDamaged(t, stop, 1<<20, write, func(b [][]byte) { binary.BigEndian.PutUint32(b[5][12:], epoch) })
 			wantEpochs := []EpochEntry{{Epoch: 0, StartOffset: 0}, {Epoch: 1, StartOffset: 2}, {Epoch: 2, StartOffset: 4}}
-			if got := l.epochs.Load().Entries(); !slices.Equal(got, wantEpochs) {
+			if got := filesOf(l).Epochs.Load().Entries(); !slices.Equal(got, wantEpochs) {
 				t.Errorf("%s, epoch %d in the last batch: the log has the epochs %v", stop, epoch, got)
 			}
 		}
@@ -199,7 +201,7 @@ func TestFollowerRejectsOverlappingBatchesOfOneFetch(t *testing.T) {
 	fetch := func(second uint64) error {
 		a, b := testBatch(t, 3, 100, 1000), testBatch(t, 3, 100, 1000)
 		binary.BigEndian.PutUint64(b, second)
-		_, err := l.AppendFetched(slices.Concat(a, b), 0, noLeaderEpoch)
+		_, err := l.AppendFetched(slices.Concat(a, b), 0, replica.NoLeaderEpoch)
 		return err
 	}
 	if err := fetch(2); !errors.Is(err, protocol.ErrCorruptMessage) || l.LogEndOffset() != 0 {
@@ -218,9 +220,9 @@ func TestOffsetsOfTheNextSegment(t *testing.T) {
 		offsets []uint64 // of the batches in the first segment; the second one has the offsets 9 to 11
 		holes   []OffsetRange
 	}{
-		{"damaged", []uint64{0, 1 << 20, 6}, []OffsetRange{{3, 6}}},
+		{"damaged", []uint64{0, 1 << 20, 6}, []OffsetRange{{From: 3, To: 6}}},
 		{"truncated", []uint64{6, 9, 12}, nil},
-		{"in the place of synced batches", []uint64{0, 20, 23}, []OffsetRange{{3, 9}}},
+		{"in the place of synced batches", []uint64{0, 20, 23}, []OffsetRange{{From: 3, To: 9}}},
 	} {
 		fsys := newFaultyFS()
 		options := func(o *ManagerOptions) { o.FS = fsys }
@@ -231,13 +233,13 @@ func TestOffsetsOfTheNextSegment(t *testing.T) {
 			mustAppend(t, l, testBatch(t, 3, 100, 1000))
 		}
 		mustClose(t, m)
-		fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(segment []byte) []byte {
+		fsys.damage(t, "/d/t-0/"+segment.FileName(0, segment.LogSuffix), func(segment []byte) []byte {
 			for i, offset := range tt.offsets {
 				binary.BigEndian.PutUint64(segment[i*size:], offset)
 			}
 			return segment
 		})
-		fsys.Remove("/d/t-0/" + segmentName(0, indexSuffix)) // so the start reads the segment
+		fsys.Remove("/d/t-0/" + segment.FileName(0, segment.IndexSuffix)) // so the start reads the segment
 		l = testManager(t, "/d", options).Get(testPartition)
 		if end, holes := l.LogEndOffset(), holesOf(l); end != 12 || !slices.Equal(holes, tt.holes) {
 			t.Errorf("%s: the log ends at %d, and has the holes %v", tt.name, end, holes)

@@ -5,10 +5,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
@@ -53,18 +56,18 @@ func TestKillAfterIndexesWereDeletedHidesNoAbortedTransaction(t *testing.T) {
 // A crash has left some files of a cleaned segment as .swap and the others as .cleaned. No start may use any of them.
 func TestKillWhileASwapIsUndoneKeepsTheOldSegment(t *testing.T) {
 	fsys, txns := closedTxnLog(t)
-	path := "/d/t-0/" + segmentName(0, "")
-	for _, suffix := range segmentSuffixes {
-		state := swapSuffix
-		if suffix == txnIndexSuffix {
-			state = cleanedSuffix
+	path := "/d/t-0/" + segment.FileName(0, "")
+	for _, suffix := range segment.Suffixes {
+		state := segment.SwapSuffix
+		if suffix == segment.TxnIndexSuffix {
+			state = segment.CleanedSuffix
 		}
 		vfs.WriteFile(fsys, path+suffix+state, contentOf(t, fsys, path+suffix), false)
 	}
-	vfs.WriteFile(fsys, path+timeIndexSuffix+swapSuffix, nil, false)
+	vfs.WriteFile(fsys, path+segment.TimeIndexSuffix+segment.SwapSuffix, nil, false)
 	killEachStart(t, fsys, func(label string, l *Log) {
 		wantAborted(t, label, l, txns)
-		if info, err := l.fs().Stat(path + timeIndexSuffix); err != nil || info.Size() == 0 {
+		if info, err := filesOf(l).FS.Stat(path + segment.TimeIndexSuffix); err != nil || info.Size() == 0 {
 			t.Errorf("%s: the old time index is gone: %v", label, err)
 		}
 	})
@@ -86,8 +89,8 @@ func TestLogThatLoadsLateAfterAPowerCutHasNoHole(t *testing.T) {
 	m.RunCheckpoint()
 	m.RunUrgent()
 	kill(m)
-	lost := (*l.segments.Load())[2]
-	if err := os.Truncate(lost.path(l.Dir(), logSuffix), 0); err != nil {
+	lost := filesOf(l).Segments()[2]
+	if err := os.Truncate(lost.Path(l.Dir(), segment.LogSuffix), 0); err != nil {
 		t.Fatal(err)
 	}
 	fsys.set(func(_, name string) error {
@@ -100,14 +103,14 @@ func TestLogThatLoadsLateAfterAPowerCutHasNoHole(t *testing.T) {
 		if m = open("2"); m.Get(testPartition) != nil {
 			t.Fatal("the log was loaded")
 		}
-		if err := m.dirs[0].progress.rewrite(nil); err != nil {
+		if err := m.dirs[0].Progress.Rewrite(slices.Values([]datadir.ProgressNote{})); err != nil {
 			t.Fatal(err)
 		}
 		kill(m)
 	}
 	fsys.set(nil)
-	if end := open("2").Get(testPartition).LogEndOffset(); end != lost.baseOffset {
-		t.Errorf("the segment at %d is lost, and the log ends at %d", lost.baseOffset, end)
+	if end := open("2").Get(testPartition).LogEndOffset(); end != lost.BaseOffset {
+		t.Errorf("the segment at %d is lost, and the log ends at %d", lost.BaseOffset, end)
 	}
 }
 
@@ -125,10 +128,10 @@ func TestGapsOutlastAKilledTruncationAndAPowerCut(t *testing.T) {
 	for range 20 {
 		mustAppend(t, l, testBatch(t, 1, 100, 1000))
 	}
-	l.setHighWatermark(l.LogEndOffset())
+	producersOf(l).SetHighWatermark(l.LogEndOffset())
 	_, err := m.Cleaner().CleanOnce(t.Context())
 	noError(t, err)
-	noError(t, l.invalidateSyncRecordsAbove(0))
+	noError(t, diskOf(l).InvalidateSyncRecordsAbove(0))
 	for _, boot := range []string{"1", "2"} {
 		kill(m)
 		if m, l = open(boot); l.LogEndOffset() != 20 {

@@ -11,6 +11,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // ErrNoDataDir says that a directory is missing, or that no broker has used it.
@@ -19,16 +23,16 @@ var ErrNoDataDir = errors.New("not a data directory of a broker")
 // HasJournal reports whether a stopped broker has left a journal in a data directory. It returns an [InUseError] if a broker runs there.
 func HasJournal(fsys FS, dir string) (bool, error) {
 	entries, err := fsys.ReadDir(dir)
-	if isNotExist(err) {
+	if vfs.IsNotExist(err) {
 		return false, fmt.Errorf("%s is %w: it does not exist", dir, ErrNoDataDir)
 	} else if err != nil {
 		return false, err
 	}
-	if !containsJournal(entries) && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == MetaPropertiesName }) {
+	if !journal.IsAmong(entries) && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == MetaPropertiesName }) {
 		return false, fmt.Errorf("%s is %w: it has no %s", dir, ErrNoDataDir, MetaPropertiesName)
 	}
-	lock, err := fsys.Lock(filepath.Join(dir, lockName))
-	if isLockHeldError(err) {
+	lock, err := fsys.Lock(filepath.Join(dir, datadir.LockName))
+	if datadir.IsLockHeldError(err) {
 		return false, &InUseError{Dir: dir}
 	} else if err != nil {
 		return false, err
@@ -36,11 +40,7 @@ func HasJournal(fsys FS, dir string) (bool, error) {
 	defer lock.Close() //nolint:errcheck // the file is empty
 	// A broker that was still stopping may have removed its journal since the first listing.
 	entries, err = fsys.ReadDir(dir)
-	return containsJournal(entries), err
-}
-
-func containsJournal(entries []fs.DirEntry) bool {
-	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return isJournal(e.Name()) })
+	return journal.IsAmong(entries), err
 }
 
 // AppliedJournal is the result of [ApplyJournal].
@@ -66,7 +66,7 @@ func ApplyJournal(ctx context.Context, fsys FS, dir string, logger *slog.Logger)
 	if err != nil {
 		return AppliedJournal{}, err
 	}
-	applied := AppliedJournal{Dir: dir, Logs: len(m.currentAndFutureLogs()), Restored: m.restoredRecords.Load()}
+	applied := AppliedJournal{Dir: dir, Logs: len(m.currentAndFutureLogs()), Restored: m.dirs[0].Journal.RestoredRecords.Load()}
 	err = m.finishApply(m.dirs[0])
 	// The start has synced everything, so Close has nothing to add but harm. Its marker of a clean shutdown would tell the controller that this
 	// replica has lost nothing, although records that were never synced may be gone. The replica could then stay in the ISR, and become the leader.
@@ -83,18 +83,18 @@ func (m *Manager) finishApply(d *dataDir) error {
 	for _, l := range m.currentAndFutureLogs() {
 		errs = append(errs, l.Err())
 	}
-	err := d.replaceCheckpoints()
+	err := d.ReplaceCheckpoints()
 	if err == nil { // the copy of the log start offsets is no longer needed
-		err = d.journal.removeDirIfNoRecords()
+		err = d.Journal.RemoveDirIfNoRecords()
 	}
 	errs = append(errs, err)
-	entries, err := m.opts.FS.ReadDir(d.path)
-	if err == nil && containsJournal(entries) {
-		err = fmt.Errorf("%s still has its journal, which may hold the only copy of records", d.path)
+	entries, err := m.opts.FS.ReadDir(d.Path)
+	if err == nil && journal.IsAmong(entries) {
+		err = fmt.Errorf("%s still has its journal, which may hold the only copy of records", d.Path)
 	}
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return err
 	}
 	// Another program may change the logs next, and the notes would then be wrong. The recovery points are at the ends of the logs.
-	return d.progress.close(true)
+	return d.Progress.Close(true)
 }

@@ -11,11 +11,14 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // cutPowerWithJournal leaves a directory whose log has five batches, of which the last three are only in the journal.
-func cutPowerWithJournal(t *testing.T) (dir, segment string) {
+func cutPowerWithJournal(t *testing.T) (dir, path string) {
 	dir = t.TempDir()
 	m := testManager(t, dir, nil)
 	l := testLog(t, m, nil)
@@ -26,10 +29,10 @@ func cutPowerWithJournal(t *testing.T) (dir, segment string) {
 		appendDurably(t, l)
 	}
 	kill(m)
-	segment = l.segments.Load().active().path(l.Dir(), logSuffix)
-	noError(t, os.Truncate(segment, synced))
-	noError(t, removeIfExists(OS{}, filepath.Join(dir, progressName)))
-	return dir, segment
+	path = filesOf(l).Segments().Active().Path(l.Dir(), segment.LogSuffix)
+	noError(t, os.Truncate(path, synced))
+	noError(t, vfs.RemoveIfExists(OS{}, filepath.Join(dir, datadir.ProgressName)))
+	return dir, path
 }
 
 func applyJournal(t *testing.T, dir string) (AppliedJournal, error) {
@@ -64,8 +67,8 @@ func TestAppliedJournalLeavesAllRecordsAndNoCleanShutdown(t *testing.T) {
 }
 
 func TestJournalStaysUntilItsLogCanBeLoaded(t *testing.T) {
-	dir, segment := cutPowerWithJournal(t)
-	obstacle := strings.TrimSuffix(segment, logSuffix) + txnIndexSuffix
+	dir, path := cutPowerWithJournal(t)
+	obstacle := strings.TrimSuffix(path, segment.LogSuffix) + segment.TxnIndexSuffix
 	noError(t, os.Mkdir(obstacle, 0o755))
 	if _, err := applyJournal(t, dir); err == nil || !strings.Contains(err.Error(), "load t-0") || !strings.Contains(err.Error(), "still has its journal") {
 		t.Fatalf("got %v", err)
@@ -85,8 +88,8 @@ func TestApplyingTheJournalKeepsTheTraceOfAMissingLog(t *testing.T) {
 	l := testLog(t, m, nil)
 	appendDurably(t, l)
 	appendDurably(t, l)
-	l.highWatermark.Store(2)
-	noError(t, m.dirs[0].highWatermarks.write())
+	filesOf(l).StoreHighWatermark(2)
+	noError(t, m.dirs[0].HighWatermarks.Store())
 	kill(m)
 	noError(t, os.RemoveAll(l.Dir()))
 	if _, err := applyJournal(t, dir); err != nil {
@@ -127,8 +130,8 @@ func TestInterruptedApplyOfTheJournalIsRepeated(t *testing.T) {
 			restored += applied.Restored
 		}
 		m = testManager(t, dir, func(o *ManagerOptions) { o.FS, o.BootID = fsys.cutPower(random), "boot-2" })
-		if end := m.Get(testPartition).LogEndOffset(); end != acknowledged || m.restoredRecords.Load() != 0 {
-			t.Fatalf("cut at change %d: the log ends at %d, and %d records were still in the journal", n, end, m.restoredRecords.Load())
+		if end := m.Get(testPartition).LogEndOffset(); end != acknowledged || m.dirs[0].Journal.RestoredRecords.Load() != 0 {
+			t.Fatalf("cut at change %d: the log ends at %d, and %d records were still in the journal", n, end, m.dirs[0].Journal.RestoredRecords.Load())
 		}
 		if !isInterrupted {
 			break
@@ -150,7 +153,7 @@ func TestApplyingTheJournalOnAFullDiskKeepsDeletedTopics(t *testing.T) {
 	appendDurably(t, l)
 	mustAppend(t, l, transactionalBatch(t, 0, 1, 0))
 	fsys.set(func(op, name string) error {
-		if op == "write" && strings.HasSuffix(name, txnIndexSuffix) {
+		if op == "write" && strings.HasSuffix(name, segment.TxnIndexSuffix) {
 			return syscall.ENOSPC
 		}
 		return nil
@@ -184,7 +187,7 @@ func TestDeletedRecordsStayDeletedAfterAFailedStartOfApacheKafka(t *testing.T) {
 		if c.isSynced {
 			appendDurably(t, l)
 		}
-		l.setHighWatermark(2)
+		producersOf(l).SetHighWatermark(2)
 		noError(t, errorOf(l.DeleteRecordsTo(1)))
 		for range 2 { // a start must keep the protection
 			kill(m)
@@ -212,7 +215,7 @@ func TestJournalOutlastsTheMarkerOfAFailedStart(t *testing.T) {
 	if end := m.Get(testPartition).LogEndOffset(); end != 5 || m.WasClean() {
 		t.Errorf("the log ends at %d, want 5; clean: %v", end, m.WasClean())
 	}
-	if _, err := os.Stat(filepath.Join(dir, checkpoint.CleanShutdownName)); !isNotExist(err) {
+	if _, err := os.Stat(filepath.Join(dir, checkpoint.CleanShutdownName)); !vfs.IsNotExist(err) {
 		t.Errorf("the marker after the start: %v", err)
 	}
 }

@@ -39,7 +39,7 @@ func TestRemovedRecordsLeaveTheJournal(t *testing.T) {
 				noError(t, err)
 				logs[0].WaitDurable(mustAppend(t, logs[0], batch).LastOffset+1, func(err error) { noError(t, err) })
 			}
-			logs[0].setHighWatermark(10)
+			producersOf(logs[0]).SetHighWatermark(10)
 			copies := func() (count int) {
 				for _, path := range journalFiles(t, fsys, "/d") {
 					count += bytes.Count(contentOf(t, fsys, path), secret)
@@ -73,8 +73,8 @@ func TestPowerCutDuringAnEraseRestoresNoTruncatedRecords(t *testing.T) {
 		}
 		noError(t, errorOf(truncateTo(logs[0], 1)))
 		fsys.dieAfter(n)
-		journal := m.dirs[0].journal
-		journal.erase(journal.sequence.Load())
+		journal := m.dirs[0].Journal
+		journal.Erase(journal.Sequence.Load())
 		died = fsys.revive()
 		for seed := range uint64(300) {
 			next := reopen(t, fsys.disk.AfterPowerCut(seed))

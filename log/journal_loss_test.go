@@ -5,6 +5,7 @@ import (
 	"os"
 	"path"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -12,6 +13,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
@@ -23,11 +27,11 @@ func TestPowerCutBesideAFullJournalIsNoDamage(t *testing.T) {
 		m, logs := openPartitions(t, disk, 2, nil)
 		defer kill(m)
 		appendDurably(t, logs[0])
-		j := m.dirs[0].journal
+		j := m.dirs[0].Journal
 		setFull := func(isFull bool) {
-			j.mu.Lock()
-			defer j.mu.Unlock()
-			j.closed = isFull // it takes no frame, as when all files are full
+			private[sync.Mutex](j, "mu").Lock()
+			defer private[sync.Mutex](j, "mu").Unlock()
+			*private[bool](j, "closed") = isFull // it takes no frame, as when all files are full
 		}
 		startDurableAppend(t, logs[1])
 		time.Sleep(slowSync / 4)
@@ -39,7 +43,7 @@ func TestPowerCutBesideAFullJournalIsNoDamage(t *testing.T) {
 		for seed := range uint64(40) {
 			durable := logs[0].DurableOffset()
 			after := reopen(t, disk.disk.AfterPowerCut(seed))
-			if l := after.Get(logs[0].partition); len(l.Damage()) > 0 || l.IsShort() || l.LogEndOffset() < durable {
+			if l := after.Get(filesOf(logs[0]).Partition); len(l.Damage()) > 0 || l.IsShort() || l.LogEndOffset() < durable {
 				t.Fatalf("seed %d: %d records were durable; the log ends at %d, and has the damage %v", seed, durable, l.LogEndOffset(), l.Damage())
 			}
 			kill(after)
@@ -61,7 +65,7 @@ func TestGapAtTheEndOfAnEarlierProgramsJournalIsNoDamage(t *testing.T) {
 		{"earlier program", true, false, 2, 0},
 		{"this program", false, false, 2, 1},
 		{"with a sync note", true, true, 2, 1},
-		{"more records than rounds can overlap", true, false, maxRounds, 1},
+		{"more records than rounds can overlap", true, false, journal.MaxRounds, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			fsys := newFaultyFS()
@@ -69,27 +73,27 @@ func TestGapAtTheEndOfAnEarlierProgramsJournalIsNoDamage(t *testing.T) {
 			l := logs[0]
 			appendDurably(t, l)
 			mustAppend(t, l, testBatch(t, 1, 100, 1))
-			noError(t, l.syncBatches())
+			noError(t, diskOf(l).SyncBatches())
 			if tt.isNoted {
-				m.dirs[0].journal.noteSyncs(l)
+				m.dirs[0].Journal.AddSyncNotes(diskOf(l))
 			}
 			for range tt.recordsBehind {
 				appendDurably(t, l)
 			}
 			kill(m)
-			fsys.damage(t, path.Join(l.Dir(), segmentName(0, logSuffix)), func([]byte) []byte { return nil })
+			fsys.damage(t, path.Join(l.Dir(), segment.FileName(0, segment.LogSuffix)), func([]byte) []byte { return nil })
 			entries, err := fsys.ReadDir("/d")
 			noError(t, err)
 			for _, e := range entries {
-				if _, _, isMarker := parseJournalMarker(e.Name()); isMarker && tt.isEarlier {
+				if _, _, isMarker := journal.ParseMarker(e.Name()); isMarker && tt.isEarlier {
 					noError(t, fsys.Remove(path.Join("/d", e.Name())))
 				}
 			}
-			l = reopen(t, fsys).Get(l.partition)
+			l = reopen(t, fsys).Get(filesOf(l).Partition)
 			if tt.holes == 0 {
 				wantHoles(t, l, 1)
 			} else {
-				wantHoles(t, l, int64(2+tt.recordsBehind), OffsetRange{1, 2})
+				wantHoles(t, l, int64(2+tt.recordsBehind), OffsetRange{From: 1, To: 2})
 			}
 		})
 	}
@@ -112,8 +116,8 @@ func TestTornFrameOfAnEarlierRunIsNoDamage(t *testing.T) {
 			next := disk.disk.Synced()
 			f, err := next.OpenFile("/d/"+JournalDirName+"/1", os.O_RDWR, 0)
 			noError(t, err)
-			_, err = f.WriteAt([]byte("torn"), 3*journalBlockSize+150)
-			noError(t, err, next.MkdirAll("/d/t-1/"+segmentName(0, indexSuffix), 0o755))
+			_, err = f.WriteAt([]byte("torn"), 3*journal.BlockSize+150)
+			noError(t, err, next.MkdirAll("/d/t-1/"+segment.FileName(0, segment.IndexSuffix), 0o755))
 
 			m, logs = openPartitions(t, next, 1, func(o *ManagerOptions) { o.NoBackground = true })
 			if len(m.Broken()) != 1 || logs[0].LogEndOffset() != 1 {
@@ -123,10 +127,10 @@ func TestTornFrameOfAnEarlierRunIsNoDamage(t *testing.T) {
 				appendDurably(t, logs[0])
 			} else {
 				mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
-				noError(t, logs[0].syncBatches())
+				noError(t, diskOf(logs[0]).SyncBatches())
 			}
 			kill(m)
-			l := reopen(t, next.Synced()).Get(logs[0].partition)
+			l := reopen(t, next.Synced()).Get(filesOf(logs[0]).Partition)
 			if l.IsShort() {
 				t.Error("the log counts as short")
 			}
@@ -159,7 +163,7 @@ func TestFramesShareNoPhysicalSector(t *testing.T) {
 
 // The log has six records, which only the journal has synced. The checkpoint of the high watermarks knows of four.
 func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
-	const file, block = "/d/" + JournalDirName + "/1", journalBlockSize
+	const file, block = "/d/" + JournalDirName + "/1", journal.BlockSize
 	unreadable := func(pos, size int64) func(*testing.T, *crashfs.Disk) {
 		return func(t *testing.T, d *crashfs.Disk) { noError(t, d.MakeUnreadable(file, pos, size)) }
 	}
@@ -176,13 +180,13 @@ func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
 		end   int64
 		holes []OffsetRange
 	}{
-		{"missing", func(t *testing.T, d *crashfs.Disk) { noError(t, d.Remove(file)) }, 4, []OffsetRange{{0, 4}}},
-		{"missing directory", func(t *testing.T, d *crashfs.Disk) { noError(t, d.RemoveAll(path.Dir(file))) }, 4, []OffsetRange{{0, 4}}},
-		{"empty", shorten(0), 4, []OffsetRange{{0, 4}}},
-		{"short", shorten(3 * block), 4, []OffsetRange{{2, 4}}},
-		{"unreadable", unreadable(0, 1<<20), 4, []OffsetRange{{0, 4}}},
+		{"missing", func(t *testing.T, d *crashfs.Disk) { noError(t, d.Remove(file)) }, 4, []OffsetRange{{From: 0, To: 4}}},
+		{"missing directory", func(t *testing.T, d *crashfs.Disk) { noError(t, d.RemoveAll(path.Dir(file))) }, 4, []OffsetRange{{From: 0, To: 4}}},
+		{"empty", shorten(0), 4, []OffsetRange{{From: 0, To: 4}}},
+		{"short", shorten(3 * block), 4, []OffsetRange{{From: 2, To: 4}}},
+		{"unreadable", unreadable(0, 1<<20), 4, []OffsetRange{{From: 0, To: 4}}},
 		{"unreadable header", unreadable(0, 512), 6, nil},
-		{"unreadable frame", unreadable(3*block, 512), 6, []OffsetRange{{2, 3}}},
+		{"unreadable frame", unreadable(3*block, 512), 6, []OffsetRange{{From: 2, To: 3}}},
 		{"unreadable last frame", unreadable(6*block, 512), 5, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -194,8 +198,8 @@ func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
 			for range 6 {
 				appendDurably(t, logs[0])
 			}
-			logs[0].highWatermark.Store(4)
-			noError(t, m.dirs[0].highWatermarks.write(), m.StoreUnsyncedAcks(7, nil))
+			filesOf(logs[0]).StoreHighWatermark(4)
+			noError(t, m.dirs[0].HighWatermarks.Store(), m.StoreUnsyncedAcks(7, nil))
 			kill(m)
 
 			cut := disk.Synced()
@@ -206,7 +210,7 @@ func TestLostFileOfTheJournalHidesNoLoss(t *testing.T) {
 			}
 			wantHoles(t, logs[0], tt.end, tt.holes...)
 			kill(m)
-			if entries, _ := cut.ReadDir("/d"); containsJournal(entries) {
+			if entries, _ := cut.ReadDir("/d"); journal.IsAmong(entries) {
 				t.Errorf("the start has left %v", entries)
 			}
 			m, logs = openPartitions(t, cut.Synced(), 1, options("3"))
@@ -233,7 +237,7 @@ func TestLostFileOfTheJournalIsRememberedForALogThatCannotBeLoaded(t *testing.T)
 	m, logs := openPartitions(t, disk, 1, func(o *ManagerOptions) { o.NoBackground = true })
 	appendDurably(t, logs[0])
 	kill(m)
-	cut, obstacle := disk.Synced(), "/d/t-0/"+segmentName(0, indexSuffix)
+	cut, obstacle := disk.Synced(), "/d/t-0/"+segment.FileName(0, segment.IndexSuffix)
 	noError(t, cut.Remove("/d/"+JournalDirName+"/1"), cut.MkdirAll(obstacle, 0o755))
 	if m, _ = openPartitions(t, cut, 0, func(o *ManagerOptions) { o.NoBackground = true }); len(m.Broken()) != 1 {
 		t.Fatalf("broken logs: %v", m.Broken())
@@ -241,7 +245,7 @@ func TestLostFileOfTheJournalIsRememberedForALogThatCannotBeLoaded(t *testing.T)
 	kill(m)
 	cut = cut.Synced()
 	noError(t, cut.RemoveAll(obstacle))
-	if !reopen(t, cut).Get(logs[0].partition).IsEndUnknown() {
+	if !reopen(t, cut).Get(filesOf(logs[0]).Partition).IsEndUnknown() {
 		t.Error("the log counts as complete")
 	}
 }
@@ -253,13 +257,13 @@ func TestJournalRestoresBatchesInAnUnreadablePage(t *testing.T) {
 	for i := range 40 {
 		appendDurably(t, logs[0])
 		if i == 30 {
-			noError(t, logs[0].syncBatches())
+			noError(t, diskOf(logs[0]).SyncBatches())
 		}
 	}
 	kill(m)
 	cut := disk.Synced()
-	noError(t, cut.MakeUnreadable(path.Join(logs[0].Dir(), segmentName(0, logSuffix)), 4096, 512))
-	wantHoles(t, reopen(t, cut).Get(logs[0].partition), 40)
+	noError(t, cut.MakeUnreadable(path.Join(logs[0].Dir(), segment.FileName(0, segment.LogSuffix)), 4096, 512))
+	wantHoles(t, reopen(t, cut).Get(filesOf(logs[0]).Partition), 40)
 }
 
 // The journal copies new batches from their segment. If they cannot be read, the log syncs its own file.
@@ -270,10 +274,10 @@ func TestUnreadableBatchesAreSyncedWithoutTheJournal(t *testing.T) {
 	l := logs[0]
 	appendDurably(t, l)
 	mustAppend(t, l, testBatch(t, 1, 200_000, 1))
-	noError(t, disk.MakeUnreadable(path.Join(l.Dir(), segmentName(0, logSuffix)), 8192, 512))
+	noError(t, disk.MakeUnreadable(path.Join(l.Dir(), segment.FileName(0, segment.LogSuffix)), 8192, 512))
 	appendDurably(t, l)
-	if l.Err() != nil || l.syncedOffset.Load() != 3 {
-		t.Errorf("the log is synced below %d, and has the error %v", l.syncedOffset.Load(), l.Err())
+	if l.Err() != nil || private[atomic.Int64](diskOf(l), "syncedOffset").Load() != 3 {
+		t.Errorf("the log is synced below %d, and has the error %v", private[atomic.Int64](diskOf(l), "syncedOffset").Load(), l.Err())
 	}
 }
 
@@ -284,10 +288,10 @@ func TestLogStartOffsetsSurviveTheLossOfOneCopy(t *testing.T) {
 	for range 3 {
 		appendDurably(t, logs[0])
 	}
-	logs[0].logStartOffset.Store(2)
-	noError(t, m.dirs[0].logStarts.write())
+	filesOf(logs[0]).SetLocalStartOffset(2)
+	noError(t, m.dirs[0].LogStarts.Store())
 	kill(m)
-	copies := []string{"/d/" + LogStartCheckpointName, m.dirs[0].journal.logStartsPath()}
+	copies := []string{"/d/" + LogStartCheckpointName, m.dirs[0].Journal.LogStartsPath()}
 	for name, lose := range map[string]func(*crashfs.Disk, string) error{
 		"missing":    (*crashfs.Disk).Remove,
 		"unreadable": func(d *crashfs.Disk, file string) error { return d.MakeUnreadable(file, 0, 512) },
@@ -299,7 +303,7 @@ func TestLogStartOffsetsSurviveTheLossOfOneCopy(t *testing.T) {
 				next = next.Synced()
 				noError(t, lose(next, file))
 				m := reopen(t, next)
-				if start := m.Get(logs[0].partition).LocalStartOffset(); start != 2 {
+				if start := m.Get(filesOf(logs[0]).Partition).LocalStartOffset(); start != 2 {
 					t.Errorf("%s is %s: the log starts at %d", file, name, start)
 				}
 				kill(m)
@@ -327,7 +331,7 @@ func TestPowerCutLosesNoFileOfTheJournal(t *testing.T) {
 	noError(t, m.Close(t.Context()))
 	for i, cut := range cuts {
 		after := reopen(t, cut)
-		if l := after.Get(logs[0].partition); l != nil && l.IsShort() {
+		if l := after.Get(filesOf(logs[0]).Partition); l != nil && l.IsShort() {
 			t.Fatalf("the log counts as short after the cut %d of %d", i, len(cuts))
 		}
 		kill(after)
@@ -348,7 +352,7 @@ func TestLogsAreSyncedOneByOneWhereSyncfsDoesNotWork(t *testing.T) {
 		disk := crashfs.New(crashfs.PerDirectory)
 		options := func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" }
 		for _, stop := range []func(*Manager){kill, func(m *Manager) { noError(t, m.Close(t.Context())) }} {
-			m, logs := openPartitions(t, limitedSyncFS{disk, err}, sharedSyncFrom, options)
+			m, logs := openPartitions(t, limitedSyncFS{disk, err}, durable.SharedSyncFrom, options)
 			for _, l := range logs {
 				appendDurably(t, l)
 			}

@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -45,7 +48,7 @@ func (f countingFile) Sync() error {
 	f.fs.mu.Lock()
 	if strings.Contains(f.name, JournalDirName) {
 		f.fs.journal++
-	} else if strings.HasSuffix(f.name, logSuffix) {
+	} else if strings.HasSuffix(f.name, segment.LogSuffix) {
 		f.fs.logs++
 	}
 	f.fs.mu.Unlock()
@@ -172,7 +175,7 @@ func TestCleanShutdownRemovesTheJournal(t *testing.T) {
 	if err := m.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if entries, err := fsys.ReadDir("/d"); err != nil || containsJournal(entries) {
+	if entries, err := fsys.ReadDir("/d"); err != nil || journal.IsAmong(entries) {
 		t.Errorf("a clean stop leaves %v, %v", entries, err)
 	}
 }
@@ -186,7 +189,7 @@ func TestCopyWithoutHiddenFilesHasAllRecords(t *testing.T) {
 		appendDurably(t, logs[0])
 	}
 	disk := fsys.disk.Synced()
-	if info, err := disk.Stat("/d/" + journalGuardName); err != nil || !info.IsDir() || !strings.HasPrefix(info.Name(), journalPrefix) {
+	if info, err := disk.Stat("/d/" + journal.GuardName); err != nil || !info.IsDir() || !strings.HasPrefix(info.Name(), journal.Prefix) {
 		t.Errorf("nothing stops a program that knows only version 1: %v", err)
 	}
 	entries, err := disk.ReadDir("/d")
@@ -203,7 +206,7 @@ func TestCopyWithoutHiddenFilesHasAllRecords(t *testing.T) {
 func journalFiles(t *testing.T, fsys FS, dir string) (paths []string) {
 	t.Helper()
 	entries, err := fsys.ReadDir(filepath.Join(dir, JournalDirName))
-	if err != nil && !isNotExist(err) {
+	if err != nil && !vfs.IsNotExist(err) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
@@ -217,9 +220,9 @@ func journalFiles(t *testing.T, fsys FS, dir string) (paths []string) {
 func TestLogsLeaveTheJournalWhileItIsFull(t *testing.T) {
 	fsys := newFaultyFS()
 	m, logs := openPartitions(t, fsys, 2, func(o *ManagerOptions) { o.NoBackground, o.BootID, o.journalFileSize = true, "1", 1 })
-	j := m.dirs[0].journal
-	j.isEmptying = true // and so it stays
-	for range 2 * journalMaxFiles {
+	j := m.dirs[0].Journal
+	*private[bool](j, "isEmptying") = true // and so it stays
+	for range 2 * journal.MaxFiles {
 		for _, l := range logs {
 			appendDurably(t, l)
 		}
@@ -233,8 +236,8 @@ func TestLogsLeaveTheJournalWhileItIsFull(t *testing.T) {
 	if names, err := fsys.ReadDir("/d"); err != nil || strings.Contains(fmt.Sprint(names), " t-1/") {
 		t.Errorf("the directory of a deleted log has its name: %v, %v", names, err)
 	}
-	if len(j.files) != journalMaxFiles+1 {
-		t.Errorf("the journal has %d files", len(j.files))
+	if privateField(j, "files").Len() != journal.MaxFiles+1 {
+		t.Errorf("the journal has %d files", privateField(j, "files").Len())
 	}
 	appendDurably(t, logs[0])
 	kill(m)
@@ -252,10 +255,10 @@ func TestJournalIsEmptiedBesideABrokenLog(t *testing.T) {
 	if len(m.Broken()) != 1 {
 		t.Fatalf("broken logs: %v", m.Broken())
 	}
-	for range 2 * journalMaxFiles {
+	for range 2 * journal.MaxFiles {
 		appendDurably(t, logs[0])
 	}
-	if n := len(m.dirs[0].journal.files); n != 2 {
+	if n := privateField(m.dirs[0].Journal, "files").Len(); n != 2 {
 		t.Errorf("the journal has %d files", n)
 	}
 }
@@ -265,9 +268,9 @@ func TestFullDiskAddsNoFilesToTheJournal(t *testing.T) {
 	fsys := newFaultyFS()
 	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.BootID, o.journalFileSize = true, "1", 1 })
 	defer kill(m)
-	j := m.dirs[0].journal
-	j.isEmptying = true // and so it stays
-	for range 2 * journalMaxFiles {
+	j := m.dirs[0].Journal
+	*private[bool](j, "isEmptying") = true // and so it stays
+	for range 2 * journal.MaxFiles {
 		appendDurably(t, logs[0])
 	}
 	fsys.failAfter(1, 0, syscall.ENOSPC)
@@ -277,8 +280,8 @@ func TestFullDiskAddsNoFilesToTheJournal(t *testing.T) {
 		}
 	}
 	fsys.repair()
-	if len(j.files) > journalMaxFiles+1 {
-		t.Errorf("the journal has %d files", len(j.files))
+	if privateField(j, "files").Len() > journal.MaxFiles+1 {
+		t.Errorf("the journal has %d files", privateField(j, "files").Len())
 	}
 	if cut, err := truncateTo(logs[0], 3); !cut || err != nil {
 		t.Error(cut, err)
@@ -293,7 +296,7 @@ func TestFirstSegmentIsRestoredAfterDeleteRecords(t *testing.T) {
 	for range 5 {
 		appendDurably(t, logs[0])
 	}
-	logs[0].setHighWatermark(5)
+	producersOf(logs[0]).SetHighWatermark(5)
 	noError(t, errorOf(logs[0].DeleteRecordsTo(2)))
 	l := reopen(t, fsys.disk.Synced()).Get(logs[0].Partition())
 	if start, end := l.LocalStartOffset(), l.LogEndOffset(); start != 2 || end != 5 {

@@ -8,17 +8,18 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // syncInOneRound makes logs of one directory durable by one frame. Their manager has no background.
 func syncInOneRound(logs []*Log) {
 	for _, l := range logs {
-		l.mu.Lock()
-		l.startSyncLocked()
-		l.mu.Unlock()
+		filesOf(l).Mu.Lock()
+		diskOf(l).StartSyncLocked()
+		filesOf(l).Mu.Unlock()
 	}
-	logs[0].location.Load().dir.syncer.runPending()
+	diskOf(logs[0]).Dir.Syncer.Start()
 }
 
 // Files of the journal are emptied in any order. The record that makes those of an older file void must outlast them.
@@ -33,7 +34,7 @@ func TestTruncatedRecordsStayVoidWhileAnOlderFileIsLeft(t *testing.T) {
 		mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
 		mustAppend(t, logs[1], testBatch(t, 1, 100, 1))
 		syncInOneRound(logs[:2])
-		logs[1].takeOffline(&StorageError{Err: syscall.EPERM}) // so the first file cannot be emptied
+		filesOf(logs[1]).TakeOffline(&StorageError{Err: syscall.EPERM}) // so the first file cannot be emptied
 		appendDurably(t, logs[2])
 		if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
 			t.Fatal(cut, err)
@@ -62,11 +63,11 @@ func TestTruncatedRecordsStayVoidAfterFailedSyncOfJournal(t *testing.T) {
 	for _, l := range []*Log{logs[0], logs[1], logs[1]} {
 		appendDurably(t, l)
 	}
-	m.dirs[0].journal.isEmptying, m.dirs[0].journal.isNoting = true, true // and so they stay
+	*private[bool](m.dirs[0].Journal, "isEmptying"), *private[bool](m.dirs[0].Journal, "isWritingNotes") = true, true // and so they stay
 	mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
 	fsys.failAfter(2, 1, syscall.EIO)
 	syncInOneRound(logs[:1])
-	if !fsys.repair() || m.dirs[0].journal.current != nil {
+	if !fsys.repair() || !privateField(m.dirs[0].Journal, "current").IsNil() {
 		t.Fatal("the sync did not fail")
 	}
 	if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
@@ -111,8 +112,8 @@ func TestTruncatedRecordsStayVoidAfterUnfinishedShutdown(t *testing.T) {
 	dir, fsys := t.TempDir(), &errorFS{}
 	options := func(o *ManagerOptions) { o.FS, o.journalFileSize = fsys, 1 }
 	m := testManager(t, dir, options)
-	l, j := testLog(t, m, nil), m.dirs[0].journal
-	j.isNoting = true // sync notes would take files too
+	l, j := testLog(t, m, nil), m.dirs[0].Journal
+	*private[bool](j, "isWritingNotes") = true // sync notes would take files too
 	other, err := m.Create(protocol.TopicPartition{Topic: "other"}, protocol.UUID{2}, nil, "")
 	if err != nil {
 		t.Fatal(err)
@@ -121,10 +122,10 @@ func TestTruncatedRecordsStayVoidAfterUnfinishedShutdown(t *testing.T) {
 	for _, l := range []*Log{other, l} {
 		appendDurably(t, l)
 	}
-	j.isEmptying = true // and so it stays
-	older := j.current
+	*private[bool](j, "isEmptying") = true // and so it stays
+	older := *private[string](j, "current.path")
 	appendDurably(t, other)
-	if filepath.Base(older.path) != "2" || filepath.Base(j.current.path) != "1" {
+	if filepath.Base(older) != "2" || filepath.Base(*private[string](j, "current.path")) != "1" {
 		t.Fatal("the first file is not used again")
 	}
 	if cut, err := truncateTo(l, 1); !cut || err != nil {
@@ -192,10 +193,10 @@ func TestOldTruncationDoesNotVoidNewRecords(t *testing.T) {
 	if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
 		t.Fatal(cut, err)
 	}
-	newest := m.dirs[0].journal.current.path
+	newest := *private[string](m.dirs[0].Journal, "current.path")
 	kill(m)
 	file, _ := fsys.OpenFile(newest, os.O_RDWR, 0)
-	file.WriteAt(make([]byte, journalHeaderSize), 0)
+	file.WriteAt(make([]byte, journal.HeaderSize), 0)
 	m, logs = openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" })
 	for range 3 {
 		appendDurably(t, logs[0])

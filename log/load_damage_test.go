@@ -12,12 +12,16 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 func holesOf(l *Log) (holes []OffsetRange) {
 	for _, d := range l.Damage() {
-		holes = append(holes, OffsetRange{d.From, d.To})
+		holes = append(holes, OffsetRange{From: d.From, To: d.To})
 	}
 	return holes
 }
@@ -46,28 +50,8 @@ func wantHoles(t *testing.T, l *Log, end int64, holes ...OffsetRange) {
 		b, err := data.Region.AppendStored(nil)
 		data.Region.Release()
 		noError(t, err, protocol.CheckCRC(b))
-		if h, _ := parseBatchHeader(b, 0); offset < h.baseOffset || offset > h.lastOffset {
-			t.Fatalf("a read at %d gets the offsets %d to %d", offset, h.baseOffset, h.lastOffset)
-		}
-	}
-}
-
-func TestEndingAction(t *testing.T) {
-	for name, tt := range map[string]struct {
-		segmentEnding
-		want endingAction
-	}{
-		"torn last batch":            {segmentEnding{next: 5, limit: 5, isLast: true, isBad: true, mayTear: true}, cutSegment},
-		"synced last batch":          {segmentEnding{next: 5, limit: 6, isLast: true, isBad: true}, keepAsHole},
-		"noted end is missing":       {segmentEnding{next: 5, limit: 6, isLast: true}, keepAsHole},
-		"gap of compaction":          {segmentEnding{next: 5, limit: 9, mayTear: true}, cutSegment},
-		"unsynced segment is short":  {segmentEnding{next: 5, limit: 9, isGapBad: true, mayTear: true}, cutLog},
-		"unsynced segment is torn":   {segmentEnding{next: 5, limit: 9, isBad: true, mayTear: true}, cutLog},
-		"synced segment is short":    {segmentEnding{next: 5, limit: 9, isGapBad: true}, keepAsHole},
-		"bytes behind a full extent": {segmentEnding{next: 9, limit: 9, isBad: true, mayTear: true}, cutSegment},
-	} {
-		if got := tt.action(); got != tt.want {
-			t.Errorf("%s: action %d, want %d", name, got, tt.want)
+		if h, _ := segment.ParseHeader(b, 0); offset < h.BaseOffset || offset > h.LastOffset {
+			t.Fatalf("a read at %d gets the offsets %d to %d", offset, h.BaseOffset, h.LastOffset)
 		}
 	}
 }
@@ -75,7 +59,7 @@ func TestEndingAction(t *testing.T) {
 // The log has four segments of three batches, each with one record.
 func TestStartKeepsAllThatWasSynced(t *testing.T) {
 	size := len(testBatch(t, 1, 100, 1000))
-	file := func(base int64, suffix string) string { return "/d/t-0/" + segmentName(base, suffix) }
+	file := func(base int64, suffix string) string { return "/d/t-0/" + segment.FileName(base, suffix) }
 	remove := func(fsys *faultyFS, dir string, matches func(name string) bool) {
 		files, err := fsys.ReadDir(dir)
 		noError(t, err)
@@ -89,10 +73,10 @@ func TestStartKeepsAllThatWasSynced(t *testing.T) {
 		remove(fsys, "/d/t-0", func(name string) bool { return strings.HasSuffix(name, "index") })
 	}
 	removeSegment := func(fsys *faultyFS, base int64) {
-		remove(fsys, "/d/t-0", func(name string) bool { return strings.HasPrefix(name, segmentName(base, ".")) })
+		remove(fsys, "/d/t-0", func(name string) bool { return strings.HasPrefix(name, segment.FileName(base, ".")) })
 	}
 	shorten := func(fsys *faultyFS, base int64, by int) {
-		fsys.damage(t, file(base, logSuffix), func(b []byte) []byte { return b[:len(b)-by] })
+		fsys.damage(t, file(base, segment.LogSuffix), func(b []byte) []byte { return b[:len(b)-by] })
 	}
 	all := []stopKind{cleanStop, killStop, powerCutStop}
 	for _, tt := range []struct {
@@ -102,28 +86,28 @@ func TestStartKeepsAllThatWasSynced(t *testing.T) {
 		hole    OffsetRange
 		isShort bool
 	}{
-		{"short old segment without indexes", all, func(f *faultyFS) { shorten(f, 0, 30); removeIndexes(f) }, OffsetRange{2, 3}, true},
-		{"old segment lacks a whole batch", all, func(f *faultyFS) { shorten(f, 3, size); removeIndexes(f) }, OffsetRange{5, 6}, true},
-		{"emptied segment", all, func(f *faultyFS) { shorten(f, 3, 3*size) }, OffsetRange{3, 6}, true},
-		{"missing segment without indexes", all, func(f *faultyFS) { removeSegment(f, 3); removeIndexes(f) }, OffsetRange{3, 6}, true},
-		{"missing first segment", []stopKind{cleanStop}, func(f *faultyFS) { removeSegment(f, 0) }, OffsetRange{0, 3}, true},
-		{"missing first .log file", all, func(f *faultyFS) { noError(t, f.Remove(file(0, logSuffix))) }, OffsetRange{0, 3}, true},
-		{"missing .log file", all, func(f *faultyFS) { noError(t, f.Remove(file(3, logSuffix))) }, OffsetRange{3, 6}, true},
-		{"missing last segment", all, func(f *faultyFS) { removeSegment(f, 9) }, OffsetRange{9, 12}, true},
-		{"short last segment", all, func(f *faultyFS) { shorten(f, 9, 30) }, OffsetRange{11, 12}, true},
+		{"short old segment without indexes", all, func(f *faultyFS) { shorten(f, 0, 30); removeIndexes(f) }, OffsetRange{From: 2, To: 3}, true},
+		{"old segment lacks a whole batch", all, func(f *faultyFS) { shorten(f, 3, size); removeIndexes(f) }, OffsetRange{From: 5, To: 6}, true},
+		{"emptied segment", all, func(f *faultyFS) { shorten(f, 3, 3*size) }, OffsetRange{From: 3, To: 6}, true},
+		{"missing segment without indexes", all, func(f *faultyFS) { removeSegment(f, 3); removeIndexes(f) }, OffsetRange{From: 3, To: 6}, true},
+		{"missing first segment", []stopKind{cleanStop}, func(f *faultyFS) { removeSegment(f, 0) }, OffsetRange{From: 0, To: 3}, true},
+		{"missing first .log file", all, func(f *faultyFS) { noError(t, f.Remove(file(0, segment.LogSuffix))) }, OffsetRange{From: 0, To: 3}, true},
+		{"missing .log file", all, func(f *faultyFS) { noError(t, f.Remove(file(3, segment.LogSuffix))) }, OffsetRange{From: 3, To: 6}, true},
+		{"missing last segment", all, func(f *faultyFS) { removeSegment(f, 9) }, OffsetRange{From: 9, To: 12}, true},
+		{"short last segment", all, func(f *faultyFS) { shorten(f, 9, 30) }, OffsetRange{From: 11, To: 12}, true},
 		{"no segment is left", all, func(f *faultyFS) {
 			remove(f, "/d/t-0", func(name string) bool { return name[0] == '0' })
-		}, OffsetRange{0, 12}, true},
+		}, OffsetRange{From: 0, To: 12}, true},
 		{"zeroed header without indexes", all, func(f *faultyFS) {
-			f.damage(t, file(3, logSuffix), func(b []byte) []byte { clear(b[size : size+80]); return b })
+			f.damage(t, file(3, segment.LogSuffix), func(b []byte) []byte { clear(b[size : size+80]); return b })
 			removeIndexes(f)
-		}, OffsetRange{4, 5}, false},
+		}, OffsetRange{From: 4, To: 5}, false},
 		{"changed bit without checkpoints", all, func(f *faultyFS) {
-			f.damage(t, file(0, logSuffix), func(b []byte) []byte { b[size+90] ^= 1; return b })
+			f.damage(t, file(0, segment.LogSuffix), func(b []byte) []byte { b[size+90] ^= 1; return b })
 			remove(f, "/d", func(name string) bool {
-				return strings.HasSuffix(name, "-checkpoint") || name == checkpoint.CleanShutdownName || name == progressName
+				return strings.HasSuffix(name, "-checkpoint") || name == checkpoint.CleanShutdownName || name == datadir.ProgressName
 			})
-		}, OffsetRange{1, 2}, false},
+		}, OffsetRange{From: 1, To: 2}, false},
 	} {
 		for _, stop := range tt.stops {
 			t.Run(tt.name+", "+string(stop), func(t *testing.T) {
@@ -131,7 +115,7 @@ func TestStartKeepsAllThatWasSynced(t *testing.T) {
 				fsys := newFaultyFS()
 				d := &stoppedDir{boot: "1", config: config}
 				m := d.start(t, fsys)
-				m.NoteBrokerEpoch(5)
+				m.SetBrokerEpoch(5)
 				l := testLog(t, m, nil)
 				for range 12 {
 					mustAppend(t, l, testBatch(t, 1, 100, 1000))
@@ -175,21 +159,21 @@ func TestTornTailIsSetAsideAndBlocksNothing(t *testing.T) {
 		mustAppend(t, l, testBatch(t, 1, 100, 1000))
 	}
 	kill(m)
-	fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { clear(b[size+70 : 2*size]); return b })
-	want := map[int64][]byte{1: contentOf(t, fsys, "/d/t-0/"+segmentName(0, logSuffix))[size:], 3: contentOf(t, fsys, "/d/t-0/"+segmentName(3, logSuffix))}
+	fsys.damage(t, "/d/t-0/"+segment.FileName(0, segment.LogSuffix), func(b []byte) []byte { clear(b[size+70 : 2*size]); return b })
+	want := map[int64][]byte{1: contentOf(t, fsys, "/d/t-0/"+segment.FileName(0, segment.LogSuffix))[size:], 3: contentOf(t, fsys, "/d/t-0/"+segment.FileName(3, segment.LogSuffix))}
 
 	m = open("2")
 	wantHoles(t, m.Get(testPartition), 1)
 	m.RunRetention()
 	for offset, content := range want {
-		if !bytes.Equal(contentOf(t, fsys, "/d/t-0/"+segmentName(offset, cutSuffix)), content) {
+		if !bytes.Equal(contentOf(t, fsys, "/d/t-0/"+segment.FileName(offset, segment.CutSuffix)), content) {
 			t.Errorf("the bytes from offset %d are not set aside", offset)
 		}
 	}
-	clock.advance(cutFileLifetime + time.Second)
+	clock.advance(segment.CutFileLifetime + time.Second)
 	m.RunRetention()
 	for offset := range want {
-		if _, err := fsys.Stat("/d/t-0/" + segmentName(offset, cutSuffix)); !isNotExist(err) {
+		if _, err := fsys.Stat("/d/t-0/" + segment.FileName(offset, segment.CutSuffix)); !vfs.IsNotExist(err) {
 			t.Errorf("the file for offset %d is kept for ever: %v", offset, err)
 		}
 	}
@@ -211,14 +195,14 @@ func TestDamagedJournalLosesNothingUnnoticed(t *testing.T) {
 		{"intact", func([]byte) {}, func(b []byte) []byte { return b[:size+30] }, 6, nil, ""},
 		{"bit in the salt", flip(10), lostAll, 6, nil, "header of a file of the journal is damaged"},
 		{"zeroed header", func(b []byte) { clear(b[:512]) }, lostAll, 6, nil, "header of a file of the journal is damaged"},
-		{"bit in a frame", flip(3*journalBlockSize + 150), lostAll, 6, []OffsetRange{{2, 3}}, "synced frame of the journal is damaged"},
-		{"bit in the first frame", flip(journalBlockSize + 150), lostAll, 6, []OffsetRange{{0, 1}}, "synced frame of the journal is damaged"},
-		{"zeroed frame", func(b []byte) { clear(b[3*journalBlockSize : 4*journalBlockSize]) }, lostAll, 6, []OffsetRange{{2, 3}},
+		{"bit in a frame", flip(3*journal.BlockSize + 150), lostAll, 6, []OffsetRange{{From: 2, To: 3}}, "synced frame of the journal is damaged"},
+		{"bit in the first frame", flip(journal.BlockSize + 150), lostAll, 6, []OffsetRange{{From: 0, To: 1}}, "synced frame of the journal is damaged"},
+		{"zeroed frame", func(b []byte) { clear(b[3*journal.BlockSize : 4*journal.BlockSize]) }, lostAll, 6, []OffsetRange{{From: 2, To: 3}},
 			"synced frame of the journal is damaged"},
-		{"bit in a frame, intact log", flip(3*journalBlockSize + 150), func(b []byte) []byte { return b }, 6, nil, "synced frame of the journal is damaged"},
-		{"bit in a frame, log with zeros", flip(3*journalBlockSize + 150), func(b []byte) []byte { clear(b[size : 5*size]); return b }, 6,
-			[]OffsetRange{{2, 3}}, "synced frame of the journal is damaged"},
-		{"torn last frame", flip(6*journalBlockSize + 150), lostAll, 5, nil, ""},
+		{"bit in a frame, intact log", flip(3*journal.BlockSize + 150), func(b []byte) []byte { return b }, 6, nil, "synced frame of the journal is damaged"},
+		{"bit in a frame, log with zeros", flip(3*journal.BlockSize + 150), func(b []byte) []byte { clear(b[size : 5*size]); return b }, 6,
+			[]OffsetRange{{From: 2, To: 3}}, "synced frame of the journal is damaged"},
+		{"torn last frame", flip(6*journal.BlockSize + 150), lostAll, 5, nil, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			fsys := newFaultyFS()
@@ -229,7 +213,7 @@ func TestDamagedJournalLosesNothingUnnoticed(t *testing.T) {
 			}
 			kill(m)
 			fsys.damage(t, "/d/"+JournalDirName+"/1", func(b []byte) []byte { tt.journal(b); return b })
-			fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), tt.segment)
+			fsys.damage(t, "/d/t-0/"+segment.FileName(0, segment.LogSuffix), tt.segment)
 			var logged bytes.Buffer
 			m = testManager(t, "/d", func(o *ManagerOptions) {
 				o.FS, o.BootID, o.Logger = fsys, "2", slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -253,14 +237,14 @@ func TestDamagedFrameOfSeveralLogs(t *testing.T) {
 	m.StartSyncs()
 	appendDurably(t, logs[2])
 	kill(m)
-	fsys.damage(t, "/d/"+JournalDirName+"/1", func(b []byte) []byte { b[journalBlockSize+150] ^= 1; return b })
+	fsys.damage(t, "/d/"+JournalDirName+"/1", func(b []byte) []byte { b[journal.BlockSize+150] ^= 1; return b })
 	for _, l := range logs {
-		noError(t, fsys.Remove(path.Join(l.Dir(), segmentName(0, logSuffix))))
+		noError(t, fsys.Remove(path.Join(l.Dir(), segment.FileName(0, segment.LogSuffix))))
 	}
 	m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID, o.NodeID = fsys, "2", 0 })
-	wantHoles(t, m.Get(logs[0].partition), 1, OffsetRange{0, 1})
-	wantHoles(t, m.Get(logs[1].partition), 1)
-	wantHoles(t, m.Get(logs[2].partition), 1)
+	wantHoles(t, m.Get(filesOf(logs[0]).Partition), 1, OffsetRange{From: 0, To: 1})
+	wantHoles(t, m.Get(filesOf(logs[1]).Partition), 1)
+	wantHoles(t, m.Get(filesOf(logs[2]).Partition), 1)
 }
 
 // After a kill, a start replays the producers over batches that it has not verified. A bad header among them must not take the log offline,
@@ -282,18 +266,18 @@ func TestStartReplaysProducersAroundABadHeader(t *testing.T) {
 				noError(t, l.Flush())
 				m.RunCheckpoint()
 				m.RunProgress()
-				fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[5*size+at] ^= 8; return b })
+				fsys.damage(t, "/d/t-0/"+segment.FileName(0, segment.LogSuffix), func(b []byte) []byte { b[5*size+at] ^= 8; return b })
 				if state != "unknown" {
-					noError(t, l.noteDamage(Damage{From: 5, To: 6}))
+					noError(t, filesOf(l).AddDamage(Damage{From: 5, To: 6}))
 				}
 				if state == "given up" {
-					noError(t, l.AcceptLoss(5, 6))
+					noError(t, markAccepted(l, 5, 6))
 				}
 				kill(m)
 				if l = d.start(t, fsys).Get(testPartition); l == nil {
 					t.Fatal("the log is offline")
 				}
-				if holes, producers := l.holes(), len(l.ActiveProducers()); !slices.Equal(holes, []OffsetRange{{5, 6}}) || producers != 19 {
+				if holes, producers := filesOf(l).Holes(), len(l.ActiveProducers()); !slices.Equal(holes, []OffsetRange{{From: 5, To: 6}}) || producers != 19 {
 					t.Errorf("the log has the holes %v and %d producers, want offset 5 and 19", holes, producers)
 				}
 			})
@@ -323,7 +307,7 @@ func TestStartOpensNoTransactionBecauseOfDamage(t *testing.T) {
 			m.RunCheckpoint()
 			m.RunProgress()
 			kill(m)
-			fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(b []byte) []byte { b[at] ^= bit; return b })
+			fsys.damage(t, "/d/t-0/"+segment.FileName(0, segment.LogSuffix), func(b []byte) []byte { b[at] ^= bit; return b })
 			m = d.start(t, fsys)
 			if l = m.Get(testPartition); l == nil {
 				t.Errorf("bit %#x of byte %d: the log is offline", bit, at)

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -19,7 +22,8 @@ type testClock struct{ now time.Time }
 
 func newTestClock() *testClock { return &testClock{time.UnixMilli(1_700_000_000_000)} }
 
-func (c *testClock) Now() time.Time          { return c.now }
+func (c *testClock) Now() time.Time { return c.now }
+
 func (c *testClock) advance(d time.Duration) { c.now = c.now.Add(d) }
 
 // testManager opens a manager on dir whose background work the test does.
@@ -50,15 +54,15 @@ func (w testWriter) Write(b []byte) (int, error) {
 // kill ends a manager as SIGKILL does: nothing is written any more, locks are released.
 func kill(m *Manager) {
 	m.cancel()
-	m.wg.Wait()
+	m.env.Background.Wait()
 	for _, d := range m.dirs {
-		d.unlock()
-		d.progress.close(false)
+		d.Unlock()
+		d.Progress.Close(false)
 	}
 	for _, l := range m.currentAndFutureLogs() {
-		for _, s := range *l.segments.Load() {
-			if o := s.open.Swap(nil); o != nil {
-				o.file.release()
+		for _, s := range filesOf(l).Segments() {
+			if o := s.Open.Swap(nil); o != nil {
+				o.File.Release()
 			}
 		}
 	}
@@ -222,8 +226,8 @@ func TestAppendedRecordsAreReadAfterACleanStop(t *testing.T) {
 		t.Error("the shutdown was not found to be clean")
 	}
 	l = m.Get(testPartition)
-	if l.HighWatermark() != 150 || l.RecoveryPoint() != 150 || l.LatestEpoch() != 0 || l.TopicID() != (protocol.UUID{1}) {
-		t.Errorf("after the start: high watermark %d, recovery point %d, epoch %d, id %v", l.HighWatermark(), l.RecoveryPoint(), l.LatestEpoch(), l.TopicID())
+	if l.HighWatermark() != 150 || diskOf(l).RecoveryPoint() != 150 || l.LatestEpoch() != 0 || l.TopicID() != (protocol.UUID{1}) {
+		t.Errorf("after the start: high watermark %d, recovery point %d, epoch %d, id %v", l.HighWatermark(), diskOf(l).RecoveryPoint(), l.LatestEpoch(), l.TopicID())
 	}
 	mustAppend(t, l, testBatch(t, 10, 100, 2000))
 	wantRange(t, readAll(t, l, 1<<20), 0, 160)
@@ -335,7 +339,7 @@ func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 	last := testBatch(t, 2, 50, 3)
 	mustAppend(t, l, last)
 	kill(m)
-	logFile := filepath.Join(dir, "t-0", segmentName(0, logSuffix))
+	logFile := filepath.Join(dir, "t-0", segment.FileName(0, segment.LogSuffix))
 	content, err := os.ReadFile(logFile)
 	if err != nil {
 		t.Fatal(err)
@@ -354,7 +358,7 @@ func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 				t.Fatal(err)
 			}
 			// The last start has synced the log, and has recorded that.
-			noError(t, os.WriteFile(checkpointFile, recoveryPoints, 0o644), os.RemoveAll(filepath.Join(dir, progressName)))
+			noError(t, os.WriteFile(checkpointFile, recoveryPoints, 0o644), os.RemoveAll(filepath.Join(dir, datadir.ProgressName)))
 			m := testManager(t, dir, nil)
 			l := m.Get(testPartition)
 			// Base offset and leader epoch are not covered by the checksum.
@@ -398,4 +402,25 @@ func TestTruncationRemovesWholeBatches(t *testing.T) {
 	kill(m)
 	m = testManager(t, dir, nil)
 	wantRange(t, readAll(t, m.Get(testPartition), 2000), 1000, 1002)
+}
+
+// managerOf returns the manager that has a log.
+func managerOf(l *Log) *Manager {
+	return (*private[durable.Owner](diskOf(l).Dir, "owner")).(*dataDir).manager
+}
+
+// markAccepted gives up the damaged offsets among [from, to), and changes no segment.
+func markAccepted(l *Log, from, to int64) error {
+	for _, d := range l.Damage() {
+		if lost := (OffsetRange{From: max(d.From, from), To: min(d.To, to)}); lost.From < lost.To {
+			if err := filesOf(l).MarkAccepted(lost, []OffsetRange{lost}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func compactConfig() *Config {
+	return configWith(func(c *Config) { c.Compact, c.Delete = true, false })
 }

@@ -12,7 +12,7 @@ import (
 func newLosses(m *Manager) (losses []OffsetRange) {
 	if l := m.Get(testPartition); l.IsShort() {
 		for _, d := range l.Damage() {
-			losses = append(losses, OffsetRange{d.From, d.To})
+			losses = append(losses, OffsetRange{From: d.From, To: d.To})
 		}
 	}
 	return losses
@@ -32,7 +32,7 @@ func TestStartFindsRemovedSegments(t *testing.T) {
 		if err := os.Remove(filepath.Join(l.Dir(), fmt.Sprintf("%020d.log", removed))); err != nil {
 			t.Fatal(err)
 		}
-		if got := newLosses(testManager(t, dir, nil)); !slices.Equal(got, []OffsetRange{{removed, removed + 1}}) {
+		if got := newLosses(testManager(t, dir, nil)); !slices.Equal(got, []OffsetRange{{From: removed, To: removed + 1}}) {
 			t.Errorf("segment %d is removed, and the losses are %v", removed, got)
 		}
 	}
@@ -45,7 +45,7 @@ func TestStartFindsOldestSegmentsRemovedWithTheirIndexes(t *testing.T) {
 	for range 3 { // one segment each
 		mustAppend(t, l, testBatch(t, 1, 1000, 1))
 	}
-	for start, want := range [][]OffsetRange{{{0, 2}}, nil} {
+	for start, want := range [][]OffsetRange{{{From: 0, To: 2}}, nil} {
 		if err := m.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}

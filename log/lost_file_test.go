@@ -13,6 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -27,7 +29,7 @@ type fullReplica struct {
 const fullReplicaEpoch, fullReplicaEnd, fullReplicaStart = 20, 60, 2
 
 func startFullReplica(t *testing.T, disk *crashfs.Disk, boot string) *fullReplica {
-	cfg := configWith(func(c *Config) { c.SegmentSize, c.IndexInterval, c.RetentionAge = 5*pageSize, 1000, Forever })
+	cfg := configWith(func(c *Config) { c.SegmentSize, c.IndexInterval, c.RetentionAge = 5*vfs.PageSize, 1000, Forever })
 	m := testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID, o.Config = disk, boot, cfg })
 	if l := m.Get(testPartition); l != nil && l.MayBeOfAnotherTopic(protocol.UUID{1}) {
 		t.Fatal("the log has lost its topic id")
@@ -42,10 +44,10 @@ func newFullReplica(t *testing.T) *fullReplica {
 	r := startFullReplica(t, crashfs.New(crashfs.PerDirectory), "1")
 	for offset := range int64(fullReplicaEnd) {
 		noError(t, errorOf(r.AppendAsFollower(fullReplicaBatch(t, offset), fullReplicaEpoch)))
-		r.setHighWatermark(offset + 1)
+		producersOf(r.Log).SetHighWatermark(offset + 1)
 		if offset == fullReplicaEnd/2 {
 			noError(t, r.Flush(), errorOf(r.DeleteRecordsTo(fullReplicaStart)))
-			r.manager.RunCheckpoint()
+			managerOf(r.Log).RunCheckpoint()
 		}
 	}
 	noError(t, r.Flush())
@@ -70,12 +72,12 @@ func fullReplicaBatch(t *testing.T, offset int64) []byte {
 // view returns all that clients and other replicas can learn. If source is not nil, it first repairs the damage that it meets.
 func (r *fullReplica) view(source *fullReplica) (view string, repairs int) {
 	r.t.Helper()
-	r.setHighWatermark(r.LogEndOffset())
+	producersOf(r.Log).SetHighWatermark(r.LogEndOffset())
 	for offset := r.LocalStartOffset(); offset < r.LogEndOffset(); {
 		data, err := r.ReadVerified(offset, 1, UpToLogEnd)
 		data.Region.Release()
 		if damage, ok := errors.AsType[*DamageError](err); ok && source != nil && repairs < 10 {
-			err = r.Repair(OffsetRange{max(damage.From, offset), damage.To}, func(wanted OffsetRange) (Copy, error) { return source.ReadCopy(wanted, 1<<20) })
+			err = r.Repair(OffsetRange{From: max(damage.From, offset), To: damage.To}, func(wanted OffsetRange) (Copy, error) { return source.ReadCopy(wanted, 1<<20) })
 			repairs++
 		} else {
 			offset++
@@ -99,17 +101,17 @@ func (r *fullReplica) view(source *fullReplica) (view string, repairs int) {
 	producers := r.ActiveProducers()
 	slices.SortFunc(producers, func(a, b ActiveProducer) int { return int(a.ProducerID - b.ProducerID) })
 	return fmt.Sprintf("offsets %d, %d, %d\ncommitted %v\nby time %v\nepochs %v\nproducers %v", r.LocalStartOffset(), r.LastStableOffset(), r.LogEndOffset(),
-		committed, byTime, r.epochs.Load().Entries(), producers), repairs
+		committed, byTime, filesOf(r.Log).Epochs.Load().Entries(), producers), repairs
 }
 
 // stop ends the replica, and returns the boot id of the next start.
 func (r *fullReplica) stop(stop stopKind) (boot string) {
 	if stop == cleanStop {
-		mustClose(r.t, r.manager)
+		mustClose(r.t, managerOf(r.Log))
 		return "1"
 	}
-	r.manager.RunProgress()
-	kill(r.manager)
+	managerOf(r.Log).RunProgress()
+	kill(managerOf(r.Log))
 	if stop == killStop {
 		return "1"
 	}
@@ -143,7 +145,7 @@ func fileFaultsOf(t *testing.T, disk *crashfs.Disk) (faults []fileFault) {
 					return nil
 				}},
 				fileFault{file, "unreadable", unreadable(0, 1<<20)})
-			for pos := int64(0); info.Size() > pageSize && pos < info.Size(); pos += pageSize {
+			for pos := int64(0); info.Size() > vfs.PageSize && pos < info.Size(); pos += vfs.PageSize {
 				faults = append(faults, fileFault{file, fmt.Sprint("unreadable at ", pos), unreadable(pos, 512)})
 			}
 		}
@@ -168,12 +170,12 @@ func (r *fullReplica) check(fault fileFault, intact *fullReplica) {
 		noError(t, errorOf(r.AppendAsFollower(next, fullReplicaEpoch)))
 	}
 	noError(t, errorOf(r.AppendAsFollower(markerAt(fullReplicaEnd+1, fullReplicaEnd/5-1, false), fullReplicaEpoch)), r.Flush())
-	r.manager.RunProgress()
+	managerOf(r.Log).RunProgress()
 	noError(t, r.TruncateDiverged(fullReplicaEnd, fullReplicaEpoch))
-	compare("at first", strings.HasSuffix(fault.file, logSuffix))
-	for len(r.manager.doubtedSegments) > 0 {
-		if s := (<-r.manager.doubtedSegments).segment; !r.isSegmentGone(s) { // a repair may have replaced it
-			noError(t, r.rebuildIndexes(t.Context(), s))
+	compare("at first", strings.HasSuffix(fault.file, segment.LogSuffix))
+	for len(managerOf(r.Log).node.DoubtedSegments) > 0 {
+		if d := <-managerOf(r.Log).node.DoubtedSegments; !filesOf(r.Log).IsSegmentGone(*private[*segment.Segment](&d, "segment")) { // a repair may have replaced it
+			noError(t, d.Rebuild(t.Context()))
 		}
 	}
 	*r = *startFullReplica(t, r.disk, r.stop(cleanStop))
@@ -184,11 +186,11 @@ func TestFileThatIsLostDuringAStopChangesNothing(t *testing.T) {
 	intact := newFullReplica(t)
 	for _, stop := range []stopKind{cleanStop, killStop, powerCutStop} {
 		stopped := newFullReplica(t)
-		lastSynced := stopped.segments.Load().floor(fullReplicaEnd/2) - 1
-		syncedFile := (*stopped.segments.Load())[lastSynced].path("/d/t-0", logSuffix)
+		lastSynced := filesOf(stopped.Log).Segments().Floor(fullReplicaEnd/2) - 1
+		syncedFile := filesOf(stopped.Log).Segments()[lastSynced].Path("/d/t-0", segment.LogSuffix)
 		boot := stopped.stop(stop)
 		for _, fault := range fileFaultsOf(t, stopped.disk) {
-			if stop == powerCutStop && strings.HasSuffix(fault.file, logSuffix) && fault.file > syncedFile {
+			if stop == powerCutStop && strings.HasSuffix(fault.file, segment.LogSuffix) && fault.file > syncedFile {
 				continue // no sync of these batches is on record, so their loss looks like a torn write
 			}
 			t.Run(fmt.Sprint(stop, ", ", path.Base(fault.file), " ", fault.name), func(t *testing.T) {
@@ -202,14 +204,14 @@ func TestFileThatIsLostDuringAStopChangesNothing(t *testing.T) {
 
 func TestFileThatIsLostUnderARunningLogChangesNothing(t *testing.T) {
 	intact := newFullReplica(t)
-	intact.manager.RunProgress()
+	managerOf(intact.Log).RunProgress()
 	for _, fault := range fileFaultsOf(t, intact.disk) {
 		t.Run(path.Base(fault.file)+" "+fault.name, func(t *testing.T) {
 			r := newFullReplica(t)
-			r.manager.RunProgress()
-			if strings.HasSuffix(fault.file, logSuffix) && fault.name == "removed" { // an open file stays readable
-				r.manager.RunIdleClose()
-				r.manager.RunIdleClose()
+			managerOf(r.Log).RunProgress()
+			if strings.HasSuffix(fault.file, segment.LogSuffix) && fault.name == "removed" { // an open file stays readable
+				managerOf(r.Log).RunIdleClose()
+				managerOf(r.Log).RunIdleClose()
 			}
 			noError(t, fault.inflict(r.disk))
 			r.check(fault, intact)
@@ -219,13 +221,13 @@ func TestFileThatIsLostUnderARunningLogChangesNothing(t *testing.T) {
 
 // One fault can cost a megabyte, and a damaged map of a file's blocks much more.
 func TestLargeUnreadableRangeIsOnlyDamage(t *testing.T) {
-	for _, size := range []int64{1 << 20, 3 * maxFaultSize} {
+	for _, size := range []int64{1 << 20, 3 * segment.MaxFaultSize} {
 		disk, batch := crashfs.New(crashfs.PerDirectory), testBatch(t, 1, 1<<19, 1000)
 		l := testLog(t, testManager(t, "/d", func(o *ManagerOptions) { o.FS = disk }), nil)
 		for range size>>19 + 4 {
 			mustAppend(t, l, slices.Clone(batch))
 		}
-		noError(t, disk.MakeUnreadable("/d/t-0/"+segmentName(0, logSuffix), int64(len(batch))+pageSize, size))
+		noError(t, disk.MakeUnreadable("/d/t-0/"+segment.FileName(0, segment.LogSuffix), int64(len(batch))+vfs.PageSize, size))
 		_, err := l.ReadVerified(1, 1, UpToLogEnd)
 		if d, ok := errors.AsType[*DamageError](err); !ok || d.From != 1 || d.To < 2+size>>19 || d.To >= l.LogEndOffset() || l.Err() != nil {
 			t.Errorf("with %d unreadable bytes, the read gives %v", size, err)
@@ -236,15 +238,15 @@ func TestLargeUnreadableRangeIsOnlyDamage(t *testing.T) {
 func TestFailedReadsOfTheWholeDiskFailTheDirectory(t *testing.T) {
 	for _, failing := range [][]crashfs.Kind{{crashfs.Read}, {crashfs.Read, crashfs.Sync}} {
 		a := newAgedLog(t, 100)
-		a.manager.RunIdleClose()
-		a.manager.RunIdleClose()
+		managerOf(a.Log).RunIdleClose()
+		managerOf(a.Log).RunIdleClose()
 		a.fsys.FS = crashfs.WithFaults(a.disk.disk, func(op crashfs.Op) error {
 			if slices.Contains(failing, op.Kind) {
 				return syscall.EIO
 			}
 			return nil
 		})
-		if _, _, err := a.readFrom(0, 1<<20); err == nil || len(a.manager.onlineDirs()) > 0 || len(a.Damage()) > 0 {
+		if _, _, err := a.readFrom(0, 1<<20); err == nil || len(managerOf(a.Log).onlineDirs()) > 0 || len(a.Damage()) > 0 {
 			t.Errorf("if each %v fails, a read gives %v, and the log has the damage %v", failing, err, a.Damage())
 		}
 	}
@@ -291,14 +293,14 @@ func TestJournalOfALogThatHasLostItsTopicID(t *testing.T) {
 }
 
 func TestStartNoticesEmptiedSegmentOfCompactedLog(t *testing.T) {
-	for name, alsoLost := range map[string]string{"by the inventory": timeIndexSuffix, "by the time index": RecoveryPointCheckpointName} {
+	for name, alsoLost := range map[string]string{"by the inventory": segment.TimeIndexSuffix, "by the time index": RecoveryPointCheckpointName} {
 		t.Run(name, func(t *testing.T) {
 			d := newCompactedDir(t, "a", "b", "c", "d", "e", "f")
 			d.stop(cleanStop)
-			d.fsys.damage(t, "/d/t-0/"+segmentName(2, logSuffix), func([]byte) []byte { return nil })
+			d.fsys.damage(t, "/d/t-0/"+segment.FileName(2, segment.LogSuffix), func([]byte) []byte { return nil })
 			d.remove(func(name string) bool { return strings.HasSuffix(name, alsoLost) })
-			noError(t, removeIfExists(d.fsys, "/d/"+alsoLost))
-			if l := d.restart(); !l.IsShort() || !slices.Equal(holesOf(l), []OffsetRange{{2, 3}}) {
+			noError(t, vfs.RemoveIfExists(d.fsys, "/d/"+alsoLost))
+			if l := d.restart(); !l.IsShort() || !slices.Equal(holesOf(l), []OffsetRange{{From: 2, To: 3}}) {
 				t.Errorf("the holes are %v", holesOf(l))
 			}
 		})
@@ -306,17 +308,17 @@ func TestStartNoticesEmptiedSegmentOfCompactedLog(t *testing.T) {
 }
 
 func TestReaderGetsLostIndexesRebuilt(t *testing.T) {
-	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
+	for _, suffix := range []string{segment.IndexSuffix, segment.TimeIndexSuffix} {
 		for _, isUnreadable := range []bool{false, true} {
 			fsys := newFaultyFS()
 			m := testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys })
 			l := testLog(t, m, nil)
-			const count = 3 * maxPassedIntervals
+			const count = 3 * segment.MaxPassedIntervals
 			for i := range int64(count) {
-				mustAppend(t, l, testBatch(t, 1, pageSize, 1000+i))
+				mustAppend(t, l, testBatch(t, 1, vfs.PageSize, 1000+i))
 			}
 			mustClose(t, m)
-			file := "/d/t-0/" + segmentName(0, suffix)
+			file := "/d/t-0/" + segment.FileName(0, suffix)
 			want := contentOf(t, fsys, file)
 			if isUnreadable {
 				noError(t, fsys.disk.MakeUnreadable(file, 0, index.OffsetEntrySize))
@@ -326,10 +328,10 @@ func TestReaderGetsLostIndexesRebuilt(t *testing.T) {
 			m = testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys })
 			l = m.Get(testPartition)
 			found, err := l.OffsetForTimestamp(1000+count-1, UpToLogEnd)
-			if err != nil || found.Offset != count-1 || len(m.doubtedSegments) != 1 {
-				t.Fatalf("without %s, the search finds %d, %v, and asks for %d rebuilds", suffix, found.Offset, err, len(m.doubtedSegments))
+			if err != nil || found.Offset != count-1 || len(m.node.DoubtedSegments) != 1 {
+				t.Fatalf("without %s, the search finds %d, %v, and asks for %d rebuilds", suffix, found.Offset, err, len(m.node.DoubtedSegments))
 			}
-			noError(t, l.rebuildIndexes(t.Context(), (<-m.doubtedSegments).segment))
+			noError(t, (<-m.node.DoubtedSegments).Rebuild(t.Context()))
 			if got := contentOf(t, fsys, file); !slices.Equal(got, want) {
 				t.Errorf("the new %s has %d bytes, want %d", suffix, len(got), len(want))
 			}

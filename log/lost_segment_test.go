@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 // A power cut can leave a segment empty, or without its last batches, although the next segment is there, because file
@@ -35,12 +37,12 @@ func TestPowerCutLeavesNoHole(t *testing.T) {
 			}
 			m.RunUrgent()
 			m.RunProgress()
-			segments := *l.segments.Load()
+			segments := filesOf(l).Segments()
 			third, fourth, end := segments[2], segments[3], l.LogEndOffset()
 			kill(m)
 			if !tt.empty {
 				cutLastBatch(t, third, filepath.Join(dir, "t-0"))
-			} else if err := os.Truncate(third.path(filepath.Join(dir, "t-0"), logSuffix), 0); err != nil {
+			} else if err := os.Truncate(third.Path(filepath.Join(dir, "t-0"), segment.LogSuffix), 0); err != nil {
 				t.Fatal(err)
 			}
 
@@ -48,9 +50,9 @@ func TestPowerCutLeavesNoHole(t *testing.T) {
 			want := end
 			switch {
 			case tt.dropped && tt.empty:
-				want = third.baseOffset
+				want = third.BaseOffset
 			case tt.dropped:
-				want = fourth.baseOffset - 1
+				want = fourth.BaseOffset - 1
 			}
 			l = m.Get(testPartition)
 			if got := l.LogEndOffset(); got != want {
@@ -109,7 +111,7 @@ func TestPowerCutMixesNoBatchWithWhatRecoveryTruncated(t *testing.T) {
 	mustAppend(t, l, first)
 	l.Flush()
 	kill(m) // before the recovery point is on the disk
-	path := "/data/t-0/" + segmentName(0, logSuffix)
+	path := "/data/t-0/" + segment.FileName(0, segment.LogSuffix)
 	if l.Size() != sector-8 {
 		t.Fatalf("the first batch has %d bytes", l.Size())
 	}

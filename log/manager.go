@@ -1,7 +1,6 @@
 package log
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +19,11 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -44,13 +48,13 @@ type ManagerOptions struct {
 	CheckpointInterval      time.Duration // log.flush.offset.checkpoint.interval.ms; 1 min
 	StartCheckpointInterval time.Duration // log.flush.start.offset.checkpoint.interval.ms; 1 min
 	WatermarkInterval       time.Duration // replica.high.watermark.checkpoint.interval.ms; 5 s
-	ProgressInterval        time.Duration // the longest time between progress notes, see progressFile; 1 s
+	ProgressInterval        time.Duration // the longest time between progress notes, see datadir.Progress; 1 s
 	ProducerExpirationCheck time.Duration // producer.id.expiration.check.interval.ms; 10 min
-	// Overdue is how long a write may take before its disk counts as hanging. If it is 0, disks are not probed; see diskProbe.
+	// Overdue is how long a write may take before its disk counts as hanging. If it is 0, disks are not probed; see datadir.Probe.
 	Overdue time.Duration
 	// DelayWindow is the time that [DiskProgress.Delay] covers. It is required with Overdue.
 	DelayWindow time.Duration
-	// MaxOpenSegments limits the open segments across all logs. The default is that of openSegmentLimit.
+	// MaxOpenSegments limits the open segments across all logs. The default is that of segment.OpenLimit.
 	MaxOpenSegments int
 	// Memory is the node's memory; by default a budget of its own.
 	Memory *mempool.Budget
@@ -104,9 +108,9 @@ func (o *ManagerOptions) setDefaults() {
 	if o.MaxOpenSegments <= 0 {
 		descriptors, _, err := platform.OpenFileLimit()
 		if err != nil {
-			descriptors = assumedOpenFileLimit
+			descriptors = segment.AssumedOpenFileLimit
 		}
-		o.MaxOpenSegments = openSegmentLimit(descriptors, o.Memory.LimitBytes())
+		o.MaxOpenSegments = segment.OpenLimit(descriptors, o.Memory.LimitBytes())
 	}
 	o.FS = env.OrOS(o.FS)
 	if o.BootID == "" {
@@ -126,93 +130,44 @@ func (o *ManagerOptions) setDefaults() {
 	}
 }
 
-// DirStatus describes one data directory.
-type DirStatus struct {
-	Path       string // as configured
-	ID         protocol.UUID
-	Err        error // why the directory is offline, or nil
-	Full       error // a [DiskFullError] if the directory is online but too full for appends, else nil
-	IsCordoned bool  // see Manager.Cordon
-	Total      int64 // size of the directory's file system in bytes, -1 if unknown
-	Usable     int64 // free bytes in that file system, -1 if unknown
-
-	Inodes, FreeInodes int64 // of that file system, -1 if unknown
-}
-
 // Manager owns the data directories of a broker and all logs in them.
 type Manager struct {
 	// Constant after open.
-	opts      ManagerOptions
-	dirs      []*dataDir
-	cache     *segmentCache
-	codecs    *limit.WorkPool // for all requests of the node
-	cleaner   *Cleaner        // nil if compaction is off
-	clusterID string
-	nodeID    int32
-	opened    time.Time // see period
-	wasClean  bool
-	// wereAllDirsUsed is false if a data directory was new or offline at the start.
-	wereAllDirsUsed bool
-	// stoppedEpoch is the broker epoch in the markers of the last clean shutdown, -1 if there is none.
-	stoppedEpoch   int64
-	brokerEpoch    atomic.Int64         // see NoteBrokerEpoch
-	savedMu        sync.Mutex           // a leaf lock
-	savedTails     []string             // sorted paths, guarded by savedMu; see SavedTails
-	asides         []SetAside           // guarded by savedMu; see Asides
-	staleLogs      []StaleLog           // guarded by savedMu; see StaleLogs
-	keptLogs       map[keptKey]*KeptLog // guarded by savedMu; see KeptLogs
-	keptHolds      []keptHold           // guarded by savedMu; see HoldKept
-	holdsFoundLogs atomic.Bool          // see ReleaseKept
-	runningSince   time.Time            // when startup was complete
-	damageRecorder damageRecorder
-	onRepairNeeded atomic.Pointer[func(*Log)]
-	running        atomic.Bool // startup is complete, so only disk errors take a directory offline
+	opts            ManagerOptions
+	env             *datadir.Env
+	node            *replica.Shared
+	dirs            []*dataDir
+	clusterID       string
+	nodeID          int32
+	wasClean        bool
+	wereAllDirsUsed bool  // false if a data directory was new or offline at the start
+	stoppedEpoch    int64 // the broker epoch in the markers of the last clean shutdown, -1 if there is none
 
-	failures, recoveries atomic.Int64 // see Failures and Recoveries
-	restoredRecords      atomic.Int64 // how many the start has copied from the journals
+	brokerEpoch atomic.Int64             // see SetBrokerEpoch
+	cordoned    atomic.Pointer[[]string] // paths; see Cordon
 
-	flushThreads atomic.Int64 // see SetFlushThreads
-	tailCopies   atomic.Int32 // see tailcopy.Buffer
-	onRetention  atomic.Pointer[func(protocol.TopicPartition)]
-	remote       atomic.Pointer[Remote]
-	cordoned     atomic.Pointer[[]string] // paths; see Cordon
-
-	rejected rejectedBatches
+	keptMu         sync.Mutex  // held while a kept log is listed or taken
+	keptHolds      []keptHold  // guarded by keptMu; see HoldKept
+	holdsFoundLogs atomic.Bool // see ReleaseKept
 
 	checkRate        atomic.Int64 // see SetCheckRate
 	checkRateChanged chan struct{}
 
-	doubtedSegments chan *openSegment // see index_rebuild.go
-
-	askRemovalLimit atomic.Pointer[func(context.Context, []RemovalQuery) []RemovalLimit] // see LimitRemovals
-
-	producerLimit producerLimit
-
-	rolls              atomic.Int64 // since RunSegmentLimit last ran
-	segmentsPerLog     atomic.Int32 // a log with so many segments rolls no small one; 0 while the limit is not reached
-	segmentCount       int          // segments at the last count, plus the rolls since; used by RunSegmentLimit alone
+	segmentCount       int // segments at the last count, plus the rolls since; used by RunSegmentLimit alone
 	hasCountedSegments bool
-
-	groupBuffers sync.Pool // of *[]byte, for the combined writes of AppendGroup
-	scanners     sync.Pool // of *batchScanner
-	longScanners sync.Pool // of *batchScanner with large windows
-	verifiers    sync.Pool // of *batchVerifier
 
 	changing sync.Mutex // held while logs are created, swapped or deleted; taken before the locks of a log
 
-	mu      sync.RWMutex
-	logs    map[protocol.TopicPartition]*Log
-	futures map[protocol.TopicPartition]*Log
-	broken  map[protocol.TopicPartition]*brokenLog // logs that could not be loaded
-	absent  map[protocol.TopicPartition]*brokenLog // missing logs that had records, see findMissingLogs
+	mu         sync.RWMutex
+	logs       map[protocol.TopicPartition]*Log
+	futures    map[protocol.TopicPartition]*Log
+	broken     map[protocol.TopicPartition]*brokenLog // logs that could not be loaded
+	absent     map[protocol.TopicPartition]*brokenLog // missing logs that had records, see findMissingLogs
+	duplicates []duplicateLogs                        // partitions with two logs; used only during startup
+	absentDirs []protocol.UUID                        // see SetAbsentDirs
 
-	duplicates []duplicateLogs // partitions with two logs; used only during startup
-	absentDirs []protocol.UUID // see NoteAbsentDirs
-
-	cancel  context.CancelFunc
-	stopped <-chan struct{} // closed by cancel
-	wg      sync.WaitGroup
-	kick    chan struct{} // wakes the background loop when something is to be deleted
+	cancel context.CancelFunc // ends the background work
+	kick   chan struct{}      // wakes the background loop when something is to be deleted
 }
 
 // OpenManager locks the data directories, checks or writes their meta.properties, and loads their logs. It recovers
@@ -221,21 +176,21 @@ type Manager struct {
 func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 	opts.setDefaults()
 	m := &Manager{
-		opts: opts, cache: newSegmentCache(opts.MaxOpenSegments), nodeID: opts.NodeID, clusterID: opts.ClusterID,
+		opts: opts, nodeID: opts.NodeID, clusterID: opts.ClusterID,
 		logs: make(map[protocol.TopicPartition]*Log), futures: make(map[protocol.TopicPartition]*Log),
 		broken: make(map[protocol.TopicPartition]*brokenLog), kick: make(chan struct{}, 1),
 	}
-	m.opened, m.checkRateChanged = opts.Now(), make(chan struct{}, 1)
-	m.doubtedSegments = make(chan *openSegment, maxDoubtedSegments)
-	m.codecs = limit.NewWorkPool(opts.Memory.Open(mempool.Codecs))
-	m.groupBuffers.New = func() any { return new([]byte) }
-	m.scanners.New = func() any { return newBatchScanner(scanWindow) }
-	m.longScanners.New = func() any { return newBatchScanner(longScanWindow) }
+	m.checkRateChanged = make(chan struct{}, 1)
+	m.env = &datadir.Env{FS: opts.FS, Logger: opts.Logger, Now: opts.Now, ExpiryTime: opts.ExpiryTime, Rand: opts.Rand, BootID: opts.BootID,
+		Overdue: opts.Overdue, DelayWindow: opts.DelayWindow, NoBackground: opts.NoBackground, SharedSyncFrom: opts.sharedSyncFrom, OnDirFailure: m.onDirFailure}
+	m.node = &replica.Shared{
+		Files: segment.NewShared(m.env, opts.MaxOpenSegments), Limit: replay.NewLimit(m.env, opts.ProducerState, opts.Memory, opts.MaxProducers),
+		Codecs: limit.NewWorkPool(opts.Memory.Open(mempool.Codecs)), DoubtedSegments: make(chan replica.DoubtedSegment, replica.MaxDoubtedSegments),
+	}
 	m.brokerEpoch.Store(-1)
-	m.producerLimit.init(opts.Now())
 	if err := m.open(ctx); err != nil {
 		for _, d := range m.dirs {
-			d.unlock()
+			d.Unlock()
 		}
 		return nil, err
 	}
@@ -263,7 +218,7 @@ func (m *Manager) open(ctx context.Context) error {
 	}
 	for _, d := range m.dirs {
 		var inUse *InUseError
-		if err := d.createAndLock(); errors.As(err, &inUse) {
+		if err := d.CreateAndLock(); errors.As(err, &inUse) {
 			return err
 		}
 	}
@@ -278,8 +233,8 @@ func (m *Manager) open(ctx context.Context) error {
 	if err := m.makeCleaner(); err != nil {
 		return err
 	}
-	m.runningSince = m.opts.Now()
-	m.running.Store(true)
+	m.env.RunningSince = m.opts.Now()
+	m.env.Running.Store(true)
 	if !m.opts.evictsNothing {
 		m.RunSpaceCheck()
 	}
@@ -287,72 +242,10 @@ func (m *Manager) open(ctx context.Context) error {
 		r.voidPreviousRunState()
 	}
 	if len(m.onlineDirs()) == 0 {
-		return fmt.Errorf("no data directory can be used: %w", m.dirs[0].err())
+		return fmt.Errorf("no data directory can be used: %w", m.dirs[0].Err())
 	}
 	m.startBackground()
 	return nil
-}
-
-func (m *Manager) makeCleaner() error {
-	if m.opts.Cleaner == nil {
-		return nil
-	}
-	o := *m.opts.Cleaner
-	for _, d := range m.onlineDirs() {
-		o.Dirs = append(o.Dirs, d.path)
-	}
-	o.Logs = func(yield func(CleanableLog) bool) {
-		for _, l := range m.currentLogs() {
-			if l.Err() == nil && !yield(l) {
-				return
-			}
-		}
-	}
-	if o.Logger == nil {
-		o.Logger = m.opts.Logger
-	}
-	o.FS, o.Now, o.OnDirFailure = m.opts.FS, m.opts.Now, m.FailDir
-	// A pass takes its log's segments out of the checkpoint; see segment_inventory.go. If they came back only with the periodic one, a start
-	// after a crash could take a lost segment for a gap.
-	o.OnIdle = m.RunCheckpoint
-	o.ExpiryTime = m.opts.ExpiryTime
-	c, err := NewCleaner(o)
-	if err != nil {
-		return err
-	}
-	c.removalLimits = m.removalLimits
-	m.cleaner = c
-	for tp := range m.futures {
-		m.pauseCleaning(tp) // see CreateFuture
-	}
-	for _, d := range m.onlineDirs() {
-		m.correctCleanerCheckpoint(d)
-	}
-	return nil
-}
-
-// Cleaner returns the cleaner that compacts the logs, or nil if compaction is off.
-func (m *Manager) Cleaner() *Cleaner { return m.cleaner }
-
-// pauseCleaning pauses compaction of a partition until the returned function is called.
-func (m *Manager) pauseCleaning(tp protocol.TopicPartition) (resume func()) {
-	if m.cleaner == nil {
-		return func() {}
-	}
-	m.cleaner.Pause(tp)
-	return func() { m.cleaner.Resume(tp) }
-}
-
-// resumeCleaning ends the pause of a partition whose future log has been swapped or deleted.
-func (m *Manager) resumeCleaning(tp protocol.TopicPartition) {
-	if m.cleaner != nil {
-		m.cleaner.Resume(tp)
-	}
-}
-
-// onlineDirs returns the directories that are not offline.
-func (m *Manager) onlineDirs() []*dataDir {
-	return slices.DeleteFunc(slices.Clone(m.dirs), func(d *dataDir) bool { return d.err() != nil })
 }
 
 // checkMetaProperties reads meta.properties of all directories, which must belong to the
@@ -360,32 +253,32 @@ func (m *Manager) onlineDirs() []*dataDir {
 func (m *Manager) checkMetaProperties() error {
 	owner := brokerIdentity{clusterID: m.clusterID, nodeID: m.nodeID, directories: make(map[protocol.UUID]string)}
 	for _, d := range m.onlineDirs() {
-		p, err := ReadMetaProperties(m.opts.FS, d.path)
+		p, err := ReadMetaProperties(m.opts.FS, d.Path)
 		switch {
-		case isNotExist(err):
+		case vfs.IsNotExist(err):
 			d.id = protocol.NewUUID()
 			if !m.opts.ZooKeeper {
 				d.meta.Version = 1
 			}
 			continue
 		case errors.Is(err, ErrMetaProperties):
-			return fmt.Errorf("data directory %s: %w", d.path, err)
+			return fmt.Errorf("data directory %s: %w", d.Path, err)
 		case err != nil:
-			_ = d.fail("read meta.properties", err)
+			_ = d.Fail("read meta.properties", err)
 			continue
 		}
-		if err := owner.checkDirOwnership(d.path, p); err != nil {
+		if err := owner.checkDirOwnership(d.Path, p); err != nil {
 			return err
 		}
 		if p.DirectoryID.IsZero() {
 			// The file predates directory ids (KIP-858). Add one, as Apache Kafka does.
 			p.DirectoryID = protocol.NewUUID()
-			if err := WriteMetaProperties(m.opts.FS, d.path, p, m.opts.Now()); err != nil {
-				_ = d.fail("write meta.properties", err)
+			if err := WriteMetaProperties(m.opts.FS, d.Path, p, m.opts.Now()); err != nil {
+				_ = d.Fail("write meta.properties", err)
 				continue
 			}
 		}
-		owner.directories[p.DirectoryID] = d.path
+		owner.directories[p.DirectoryID] = d.Path
 		d.id, d.meta = p.DirectoryID, p
 	}
 	m.clusterID, m.nodeID = owner.clusterID, max(owner.nodeID, 0)
@@ -414,8 +307,8 @@ func (m *Manager) Identify(clusterID, metadataDir string) {
 		if p == d.meta {
 			continue
 		}
-		if err := WriteMetaProperties(m.opts.FS, d.path, p, m.opts.Now()); err != nil {
-			_ = d.fail("write meta.properties", err)
+		if err := WriteMetaProperties(m.opts.FS, d.Path, p, m.opts.Now()); err != nil {
+			_ = d.Fail("write meta.properties", err)
 			continue
 		}
 		d.meta = p
@@ -425,36 +318,6 @@ func (m *Manager) Identify(clusterID, metadataDir string) {
 // ExpiryTime returns the time by which anything on this node is deleted for its age. It is earlier than the present while the
 // node's clock may be ahead, so it is only compared, and never stored.
 func (m *Manager) ExpiryTime() time.Time { return m.opts.ExpiryTime() }
-
-func (m *Manager) expiryMs() int64 { return m.ExpiryTime().UnixMilli() }
-
-func (m *Manager) nowMs() int64 { return m.opts.Now().UnixMilli() }
-
-func (m *Manager) pooledScanner() *batchScanner { return m.scanners.Get().(*batchScanner) }
-
-// segmentRollJitter returns how much earlier than segment.ms a segment rolls, so that segments do not all roll at once.
-func (m *Manager) segmentRollJitter(cfg *Config) int64 {
-	most := min(cfg.SegmentJitter, cfg.SegmentAge).Milliseconds()
-	if most <= 0 {
-		return 0
-	}
-	return m.opts.Rand(most)
-}
-
-func (m *Manager) newLog(tp protocol.TopicPartition, at *logLocation) *Log {
-	l := &Log{partition: tp, manager: m, appenders: make(chan struct{}, maxBlockedPerLog)}
-	l.location.Store(at)
-	cfg := m.opts.Config
-	if m.opts.ConfigOf != nil {
-		if c := m.opts.ConfigOf(tp.Topic); c != nil {
-			cfg = c
-		}
-	}
-	l.config.Store(cfg)
-	l.firstUnstable.Store(-1)
-	l.leaderEpoch.Store(noLeaderEpoch)
-	return l
-}
 
 // ClusterID is the cluster that the data directories belong to; "" if they are new and
 // Identify has not been called.
@@ -483,9 +346,9 @@ func (m *Manager) StoppedEpochOfAllDirs() int64 {
 	return m.stoppedEpoch
 }
 
-// NoteBrokerEpoch sets the broker epoch to write into the clean shutdown markers. StoppedEpoch returns it after the
+// SetBrokerEpoch sets the broker epoch to write into the clean shutdown markers. StoppedEpoch returns it after the
 // restart. Apache Kafka reads it from the markers too.
-func (m *Manager) NoteBrokerEpoch(epoch int64) { m.brokerEpoch.Store(epoch) }
+func (m *Manager) SetBrokerEpoch(epoch int64) { m.brokerEpoch.Store(epoch) }
 
 // Get returns the current log of a partition, or nil.
 func (m *Manager) Get(tp protocol.TopicPartition) *Log {
@@ -519,7 +382,7 @@ func (m *Manager) listLogs(of map[protocol.TopicPartition]*Log) []*Log {
 	m.mu.RUnlock()
 	if m.opts.NoBackground || m.opts.repeatable {
 		slices.SortFunc(logs, func(a, b *Log) int {
-			return cmp.Or(cmp.Compare(a.partition.Topic, b.partition.Topic), cmp.Compare(a.partition.Partition, b.partition.Partition))
+			return datadir.ComparePartitions(a.Partition(), b.Partition())
 		})
 	}
 	return logs
@@ -532,45 +395,27 @@ func (m *Manager) Count() int {
 	return len(m.logs)
 }
 
-// Dirs describes the data directories, in the order configured.
-func (m *Manager) Dirs() []DirStatus {
-	list := make([]DirStatus, len(m.dirs))
-	for i, d := range m.dirs {
-		list[i] = DirStatus{Path: d.path, ID: d.id, Err: d.err(), IsCordoned: m.IsCordoned(d.path), Total: -1, Usable: -1, Inodes: -1, FreeInodes: -1}
-		if list[i].Err != nil {
-			continue
-		}
-		list[i].Total, list[i].Usable = d.totalAndFreeBytes()
-		list[i].Inodes, list[i].FreeInodes = d.totalAndFreeInodes()
-		if full := d.space.fullErr.Load(); full != nil {
-			list[i].Full = full
-		}
-	}
-	return list
-}
-
-// DirError reports whether path is a data directory, and returns the failure that took it offline, if any.
-func (m *Manager) DirError(path string) (known bool, err error) {
-	for _, d := range m.dirs {
-		if d.path == path {
-			return true, d.err()
-		}
-	}
-	return false, nil
-}
-
 // Failures returns how often a log or a data directory has gone offline. When the count increases, the caller can find the
 // failed logs by calling [Log.Err] on each.
-func (m *Manager) Failures() int64 { return m.failures.Load() }
+func (m *Manager) Failures() int64 { return m.env.Failures.Load() }
 
 // Recoveries returns how often a log that had gone offline has come back into service.
-func (m *Manager) Recoveries() int64 { return m.recoveries.Load() }
+func (m *Manager) Recoveries() int64 { return m.env.Recoveries.Load() }
 
-// FailDir takes a data directory offline, as an I/O error in it does.
-func (m *Manager) FailDir(path string, err error) {
-	for _, d := range m.dirs {
-		if d.path == path {
-			_ = d.fail("use", err)
-		}
-	}
+// SetRemote connects the logs to the object store. It is called before any log gets a role.
+func (m *Manager) SetRemote(r Remote) { m.node.Remote.Store(&r) }
+
+// OnRetention sets the function that is called, with no lock held, when retention has raised the start offset of a log. It must not
+// block.
+func (m *Manager) OnRetention(notify func(protocol.TopicPartition)) {
+	m.node.OnRetention.Store(&notify)
 }
+
+// RecordRejected records that a client's records for a partition were rejected, so that its later batches are not stored before the retry; see
+// [replica.Shared.RecordRejected].
+func (m *Manager) RecordRejected(partition protocol.TopicPartition, topicID protocol.UUID, records []byte, cause error) {
+	m.node.RecordRejected(partition, topicID, records, cause)
+}
+
+// ProducerUsage returns the current use of the limit on producers.
+func (m *Manager) ProducerUsage() ProducerUsage { return m.node.Limit.Usage() }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -17,7 +19,7 @@ func TestCleanStopKeepsTheBrokerEpoch(t *testing.T) {
 	if m.StoppedEpoch() != -1 {
 		t.Errorf("a new directory: epoch %d", m.StoppedEpoch())
 	}
-	m.NoteBrokerEpoch(95)
+	m.SetBrokerEpoch(95)
 	if err := m.Close(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +46,7 @@ func TestNewDirectoryHasNoStoppedEpoch(t *testing.T) {
 		if epoch := m.StoppedEpochOfAllDirs(); epoch != start.want {
 			t.Errorf("start %d: epoch %d, want %d", i, epoch, start.want)
 		}
-		m.NoteBrokerEpoch(95)
+		m.SetBrokerEpoch(95)
 		if err := m.Close(context.Background()); err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +56,7 @@ func TestNewDirectoryHasNoStoppedEpoch(t *testing.T) {
 // The progress file only shortens a start. A directory in its place holds no notes that the start would have to void.
 func TestDirectoryInPlaceOfProgressFileIsIgnored(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, progressName, "something"), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, datadir.ProgressName, "something"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	m, err := OpenManager(t.Context(), ManagerOptions{Dirs: []string{dir}, Config: compactConfig()})
@@ -74,12 +76,12 @@ func TestStartRemovesStrayDirectoryWithoutRecords(t *testing.T) {
 		kept  int
 	}{
 		"empty":        {},
-		"no records":   {files: map[string]string{PartitionMetadataName: "x", checkpoint.LeaderEpochsName: "x", segmentName(0, logSuffix): ""}},
-		"records":      {files: map[string]string{PartitionMetadataName: "x", segmentName(0, logSuffix): "x"}, kept: 1},
+		"no records":   {files: map[string]string{PartitionMetadataName: "x", checkpoint.LeaderEpochsName: "x", segment.FileName(0, segment.LogSuffix): ""}},
+		"records":      {files: map[string]string{PartitionMetadataName: "x", segment.FileName(0, segment.LogSuffix): "x"}, kept: 1},
 		"another file": {files: map[string]string{"notes": "x"}, kept: 1},
 	} {
 		dir := t.TempDir()
-		stray := filepath.Join(dir, suffixedName(testPartition, straySuffix))
+		stray := filepath.Join(dir, datadir.SuffixedName(testPartition, datadir.StraySuffix))
 		if err := os.Mkdir(stray, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +91,7 @@ func TestStartRemovesStrayDirectoryWithoutRecords(t *testing.T) {
 			}
 		}
 		testManager(t, dir, nil)
-		if left, err := filepath.Glob(filepath.Join(dir, "*"+straySuffix)); err != nil || len(left) != tt.kept {
+		if left, err := filepath.Glob(filepath.Join(dir, "*"+datadir.StraySuffix)); err != nil || len(left) != tt.kept {
 			t.Errorf("%s: left are %v, %v", name, left, err)
 		}
 	}
@@ -103,15 +105,15 @@ func TestDeletedPartitionIsNotAbsent(t *testing.T) {
 		m := testManager(t, dir, nil)
 		l := testLog(t, m, nil)
 		mustAppend(t, l, testBatch(t, 1, 100, 1))
-		l.setHighWatermark(1)
+		producersOf(l).SetHighWatermark(1)
 		m.RunWatermarkCheckpoint()
 		if err := m.Delete(testPartition); err != nil {
 			t.Fatal(err)
 		}
 		if noted {
 			m.RunWatermarkCheckpoint()
-			for _, x := range m.dirs[0].deletions.waiting {
-				os.RemoveAll(x.log.Dir())
+			for _, x := range m.dirs[0].Deletions.Waiting {
+				os.RemoveAll(x.Log.Files.Dir())
 			}
 		}
 		kill(m)

@@ -4,52 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
-	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-// Cordon sets the data directories that get a new log only if no other is online (KIP-1066). Their logs stay.
-func (m *Manager) Cordon(paths []string) { m.cordoned.Store(&paths) }
-
-// IsCordoned reports whether the last call of Cordon has named a data directory.
-func (m *Manager) IsCordoned(path string) bool {
-	paths := m.cordoned.Load()
-	return paths != nil && slices.Contains(*paths, path)
-}
-
-// chooseDirForNewLog chooses the directory of a new log: the one that hint names by path or id, or
-// the one with the fewest logs among those that are not cordoned and have room.
-func (m *Manager) chooseDirForNewLog(hint string) (*dataDir, error) {
-	live := m.onlineDirs()
-	if len(live) == 0 {
-		return nil, m.dirs[0].err()
-	}
-	if hint == "" {
-		if open := slices.DeleteFunc(slices.Clone(live), func(d *dataDir) bool { return m.IsCordoned(d.path) }); len(open) > 0 {
-			live = open
-		}
-		return slices.MinFunc(live, func(a, b *dataDir) int {
-			if aFull, bFull := a.space.fullErr.Load() != nil, b.space.fullErr.Load() != nil; aFull != bFull {
-				if aFull {
-					return 1
-				}
-				return -1
-			}
-			return cmp.Compare(a.logCount.Load(), b.logCount.Load())
-		}), nil
-	}
-	for _, d := range m.dirs {
-		if d.path == hint || (!d.id.IsZero() && d.id.String() == hint) {
-			return d, d.err()
-		}
-	}
-	return nil, protocol.Errorf(protocol.ErrLogDirNotFound, "there is no data directory %s", hint)
-}
 
 // NewLog describes a log for [Manager.CreateAll].
 type NewLog struct {
@@ -96,7 +59,7 @@ func (m *Manager) createAll(specs []NewLog) (first error) {
 		l, err := m.beginCreation(spec)
 		first = cmp.Or(first, err)
 		if err == nil {
-			d := l.location.Load().dir
+			d := m.dirOf(l)
 			created[d] = append(created[d], l)
 		}
 	}
@@ -120,8 +83,8 @@ func (m *Manager) beginCreation(spec NewLog) (*Log, error) {
 	// the old one aside. Otherwise a start would find both, and could prefer the old one.
 	for _, d := range m.onlineDirs() {
 		if spec.Dir == "" && len(m.dirs) > 1 {
-			if _, err := m.opts.FS.Stat(filepath.Join(d.path, spec.Partition.String())); err == nil {
-				spec.Dir = d.path
+			if _, err := m.opts.FS.Stat(filepath.Join(d.Path, spec.Partition.String())); err == nil {
+				spec.Dir = d.Path
 			}
 		}
 	}
@@ -129,10 +92,7 @@ func (m *Manager) beginCreation(spec NewLog) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := m.newLog(spec.Partition, d.home)
-	if spec.Config != nil {
-		l.SetConfig(spec.Config)
-	}
+	l := d.newLog(spec.Partition, "", spec.Config)
 	return l, m.createDir(l, spec.TopicID)
 }
 
@@ -143,63 +103,63 @@ func (d *dataDir) commitCreation(logs []*Log) error {
 		return nil
 	}
 	m := d.manager
-	err := d.flushInactiveLogs(context.Background(), logs, sharedCreationSyncFrom, func(_ *Log, err error) error { return err })
+	err := d.FlushInactiveLogs(context.Background(), disksOf(logs), durable.SharedCreationSyncFrom, nil)
 	if err == nil {
 		m.mu.Lock()
 		for _, l := range logs {
-			m.logMapFor(l)[l.partition] = l
+			m.logMapFor(l)[l.Partition()] = l
 		}
 		m.mu.Unlock()
-		err = d.recoveryPoints.write()
+		err = d.RecoveryPoints.Store()
 	}
 	if err == nil {
 		return nil
 	}
 	for _, l := range logs {
-		m.unregisterLog(m.logMapFor(l), l.partition)
-		l.undoCreation()
+		m.unregisterLog(m.logMapFor(l), l.Partition())
+		m.undoCreation(l)
 	}
-	return d.fail("create logs", err)
+	return d.Fail("create logs", err)
 }
 
 // undoCreation removes a log whose creation has failed after createDir. If that fails too, an empty directory stays.
-func (l *Log) undoCreation() {
-	d := l.location.Load().dir
-	l.closeAndAwaitOpens()
+func (m *Manager) undoCreation(l *Log) {
+	d := m.dirOf(l)
+	filesOf(l).CloseAndAwaitOpens()
 	d.logCount.Add(-1)
-	d.noteDeleted(l.partition)
-	if l.fs().RemoveAll(l.Dir()) == nil {
-		_ = l.fs().SyncDir(d.path)
+	d.markDeleted(l.Partition())
+	if filesOf(l).FS.RemoveAll(l.Dir()) == nil {
+		_ = filesOf(l).FS.SyncDir(d.Path)
 	}
 }
 
 // createDir creates the directory of a new log and its partition.metadata. The segment files are created with the first
 // batch. The caller continues with [dataDir.commitCreation].
 func (m *Manager) createDir(l *Log, topicID protocol.UUID) error {
-	d, dir := l.location.Load().dir, l.Dir()
-	if err := d.purgeDeletedFromCheckpoints(l.partition); err != nil {
+	d, dir := m.dirOf(l), l.Dir()
+	if err := d.purgeDeletedFromCheckpoints(l.Partition()); err != nil {
 		return err
 	}
 	err := m.opts.FS.Mkdir(dir, 0o755)
-	s := newSegment(0, m.nowMs())
-	s.jitter, s.inNewDir = m.segmentRollJitter(l.Config()), err == nil
+	s := filesOf(l).EmptySegment(0, d.NowMs())
+	s.InNewDir = err == nil
 	if err != nil {
 		if info, statErr := m.opts.FS.Stat(dir); statErr == nil && info.IsDir() {
 			err = m.setAsideLeftover(l)
 		}
 	}
 	if err != nil {
-		return d.fail("create the directory of "+l.partition.String(), err)
+		return d.Fail("create the directory of "+l.Partition().String(), err)
 	}
-	l.segments.Store(&segmentList{s})
-	l.storeTopicID(topicID)
+	filesOf(l).SetSegmentsLocked(segment.List{s})
+	filesOf(l).StoreTopicID(topicID)
 	d.logCount.Add(1)
 	if topicID.IsZero() {
 		return nil
 	}
 	if err := vfs.WriteFile(m.opts.FS, filepath.Join(dir, PartitionMetadataName), checkpoint.AppendPartitionMetadata(nil, topicID), false); err != nil {
-		l.undoCreation()
-		return d.fail("write partition.metadata of "+l.partition.String(), err)
+		m.undoCreation(l)
+		return d.Fail("write partition.metadata of "+l.Partition().String(), err)
 	}
 	return nil
 }
@@ -213,11 +173,11 @@ func (m *Manager) setAsideLeftover(l *Log) error {
 		return err
 	}
 	for _, f := range files {
-		if _, _, ok := parseSegmentName(f.Name()); !ok && f.Name() != checkpoint.LeaderEpochsName {
+		if _, _, ok := segment.ParseFileName(f.Name()); !ok && f.Name() != checkpoint.LeaderEpochsName {
 			continue
 		}
-		name := filepath.Join(l.DataDir(), suffixedName(l.partition, straySuffix))
-		m.opts.Logger.Warn("found existing files in the place of a new log, setting them aside", "partition", l.partition, "dir", l.Dir(), "renamedTo", name)
+		name := filepath.Join(l.DataDir(), datadir.SuffixedName(l.Partition(), datadir.StraySuffix))
+		m.opts.Logger.Warn("found existing files in the place of a new log, setting them aside", "partition", l.Partition(), "dir", l.Dir(), "renamedTo", name)
 		if err := m.opts.FS.Rename(l.Dir(), name); err != nil {
 			return err
 		}
@@ -231,7 +191,7 @@ func (m *Manager) setAsideLeftover(l *Log) error {
 func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	return m.remove(partitions, func(*Log) string { return deleteSuffix })
+	return m.remove(partitions, func(*Log) string { return datadir.DeleteSuffix })
 }
 
 // remove takes the logs of partitions out of service, and renames each to end in its suffix. The caller holds m.changing.
@@ -252,22 +212,22 @@ func (m *Manager) remove(partitions []protocol.TopicPartition, suffixOf func(*Lo
 		}
 		if l == nil {
 			for _, d := range m.onlineDirs() {
-				d.noteDeleted(tp) // a checkpoint may have an entry for it
+				d.markDeleted(tp) // a checkpoint may have an entry for it
 			}
 			unknown = ErrUnknownLog
 			continue
 		}
-		defer m.pauseCleaning(tp)()
+		defer m.node.Cleaner.PauseFor(tp)()
 		logs = append(logs, l)
 	}
 	err := m.closeAndRenameEach(logs, suffixOf)
 	for _, l := range logs {
-		if m.cleaner != nil {
-			err = errors.Join(err, m.cleaner.RemoveCheckpoint(l.DataDir(), l.partition))
+		if m.node.Cleaner != nil {
+			err = errors.Join(err, m.node.Cleaner.RemoveCheckpoint(l.DataDir(), l.Partition()))
 		}
 	}
-	for _, stale := range m.StaleLogs() {
-		if slices.ContainsFunc(logs, stale.isOf) {
+	for _, l := range logs {
+		for _, stale := range m.StaleLogsOf(l) {
 			err = errors.Join(err, m.DeleteStale(stale))
 		}
 	}
@@ -288,7 +248,7 @@ func (m *Manager) deleteFuture(tp protocol.TopicPartition) error {
 		return ErrUnknownLog
 	}
 	defer m.resumeCleaning(tp)
-	return m.closeAndRenameLogs(deleteSuffix, future)
+	return m.closeAndRenameLogs(datadir.DeleteSuffix, future)
 }
 
 // unregisterLog removes a partition's log from the current or the future logs. It returns the log, or nil.
@@ -305,27 +265,19 @@ func (m *Manager) unregisterLog(list map[protocol.TopicPartition]*Log, tp protoc
 func (m *Manager) MarkStray(tp protocol.TopicPartition) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	defer m.pauseCleaning(tp)()
+	defer m.node.Cleaner.PauseFor(tp)()
 	l := m.unregisterLog(m.logs, tp)
 	if l == nil {
 		return ErrUnknownLog
 	}
-	if m.cleaner != nil {
+	if m.node.Cleaner != nil {
 		// Remove the cleaner checkpoint. It would be wrong for a new log of the same partition, which is not compacted
 		// yet.
-		if err := m.cleaner.RemoveCheckpoint(l.DataDir(), tp); err != nil {
+		if err := m.node.Cleaner.RemoveCheckpoint(l.DataDir(), tp); err != nil {
 			m.opts.Logger.Warn("cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
 		}
 	}
-	return m.closeAndRenameLogs(straySuffix, l)
-}
-
-// suffixedName returns the directory name for a log that is not current: topic-partition, a dot, a unique id and the
-// suffix. The topic is shortened if necessary to keep the name within 255 characters.
-func suffixedName(tp protocol.TopicPartition, suffix string) string {
-	id := protocol.NewUUID()
-	end := fmt.Sprintf("-%d.%x%s", tp.Partition, id[:], suffix)
-	return tp.Topic[:min(len(tp.Topic), 255-len(end))] + end
+	return m.closeAndRenameLogs(datadir.StraySuffix, l)
 }
 
 // closeAndRenameLogs closes logs that have been removed from all lists, and durably renames their directories. Only then it schedules the
@@ -339,13 +291,13 @@ func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (f
 	m.closeAndVoidTogether(logs)
 	renamed := make(map[*dataDir][]*Log)
 	for _, l := range logs {
-		d := l.location.Load().dir
+		d := m.dirOf(l)
 		d.logCount.Add(-1)
-		d.noteDeleted(l.partition)
-		l.mu.Lock()
-		err := l.retireLocked(suffixOf(l))
-		l.mu.Unlock()
-		l.notifyWaiters(ErrClosed)
+		d.markDeleted(l.Partition())
+		filesOf(l).Mu.Lock()
+		err := diskOf(l).RetireLocked(suffixOf(l))
+		filesOf(l).Mu.Unlock()
+		diskOf(l).NotifyWaiters(ErrClosed)
 		first = cmp.Or(first, err)
 		if err == nil {
 			renamed[d] = append(renamed[d], l)
@@ -357,14 +309,14 @@ func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (f
 		if len(renamed[d]) == 0 {
 			continue
 		}
-		if err := retryOnShortage(func() error { return m.opts.FS.SyncDir(d.path) }); err != nil {
-			failure := d.fail("sync the new names of logs", err)
+		if err := datadir.RetryOnShortage(func() error { return m.opts.FS.SyncDir(d.Path) }); err != nil {
+			failure := d.Fail("sync the new names of logs", err)
 			first = cmp.Or(first, failure)
 			continue
 		}
 		for _, l := range renamed[d] {
-			if suffixOf(l) == deleteSuffix {
-				d.scheduleDeletion(l, "", l.config.Load().FileDeleteDelay)
+			if suffixOf(l) == datadir.DeleteSuffix {
+				d.ScheduleDeletion(diskOf(l), "", l.Config().FileDeleteDelay)
 			}
 		}
 	}
@@ -377,53 +329,19 @@ func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (f
 func (m *Manager) closeAndVoidTogether(logs []*Log) {
 	byDir := make(map[*dataDir][]*Log)
 	for _, l := range logs {
-		l.closeAndAwaitOpens()
-		l.truncating.Store(true) // prevents further progress notes and journal records
-		d := l.location.Load().dir
+		filesOf(l).CloseAndAwaitOpens()
+		filesOf(l).Truncating.Store(true) // prevents further progress notes and journal records
+		d := m.dirOf(l)
 		byDir[d] = append(byDir[d], l)
 	}
 	for _, d := range m.onlineDirs() {
-		_ = d.journal.voidLogRecords(byDir[d]...) // if this fails, retireLocked tries again for each log, and handles the error
+		_ = d.VoidRecords(disksOf(byDir[d])) // if this fails, RetireLocked tries again for each log, and handles the error
 	}
 }
 
-// closeAndAwaitOpens closes the log, and waits until none of its files is being opened or created. After that, another log may
-// reuse the directory's name.
-func (l *Log) closeAndAwaitOpens() {
-	l.mu.Lock()
-	l.openMu.Lock()
-	l.closed.Store(true)
-	l.openMu.Unlock()
-	l.mu.Unlock()
-	if c := l.epochs.Load(); c != nil {
-		c.DisableWrites()
-	}
-}
-
-func (l *Log) retireLocked(suffix string) error {
-	loc := l.location.Load()
-	err := loc.dir.err()
-	for _, s := range *l.segments.Load() {
-		if o := s.open.Load(); o != nil {
-			o.indexes.Store(nil) // the log is retired, so its indexes need not be completed
-		}
-		_ = l.closeSegmentLocked(s) // the log is retired
-	}
-	if err != nil {
-		return err
-	}
-	if err := retryOnShortage(func() error { return loc.dir.progress.invalidateNote(l) }); err != nil {
-		return loc.dir.fail("note progress", err)
-	}
-	// Delete the log even if there is no space to record that in the journal. The stale journal records could be applied
-	// to another log only if the replica returns, with the same topic id, before the journal file is emptied.
-	if err := loc.dir.journal.voidLogRecords(l); err != nil && !vfs.IsResourceShortage(err) {
-		return loc.dir.fail("write the journal", err)
-	}
-	name := suffixedName(l.partition, suffix)
-	if err := retryOnShortage(func() error { return l.fs().Rename(l.Dir(), filepath.Join(loc.dir.path, name)) }); err != nil {
-		return loc.dir.fail("rename the directory of "+l.partition.String(), err)
-	}
-	l.location.Store(&logLocation{dir: loc.dir, name: name})
-	return nil
+// scheduleRemoval queues a directory whose name ends in datadir.DeleteSuffix, and that belongs to no open log.
+func (d *dataDir) scheduleRemoval(tp protocol.TopicPartition, name string) {
+	l := d.newLog(tp, name, nil)
+	filesOf(l).Closed.Store(true)
+	d.ScheduleDeletion(diskOf(l), "", 0)
 }

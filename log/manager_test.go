@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -109,7 +111,7 @@ func TestReadCommittedStopsAtOpenTransactionsAndNamesAborted(t *testing.T) {
 	if err != nil || read.NextOffset != 1 {
 		t.Fatalf("read committed up to %d, %v", read.NextOffset, err)
 	}
-	if want := []AbortedTransaction{{1, 0}}; !slices.Equal(read.AbortedTransactions, want) {
+	if want := []AbortedTransaction{{ProducerID: 1, FirstOffset: 0}}; !slices.Equal(read.AbortedTransactions, want) {
 		t.Errorf("aborted transactions %v, want %v", read.AbortedTransactions, want)
 	}
 	read.Region.Release()
@@ -172,7 +174,7 @@ func TestADeletedTopicLeavesNothingToItsSuccessor(t *testing.T) {
 	}
 	kill(m)
 	os.Mkdir(filepath.Join(dir, "x-3.0123456789abcdef0123456789abcdef-stray"), 0o755)
-	os.WriteFile(filepath.Join(dir, "x-3.0123456789abcdef0123456789abcdef-stray", segmentName(0, logSuffix)), []byte{1}, 0o644)
+	os.WriteFile(filepath.Join(dir, "x-3.0123456789abcdef0123456789abcdef-stray", segment.FileName(0, segment.LogSuffix)), []byte{1}, 0o644)
 	os.Mkdir(filepath.Join(dir, "lost+found"), 0o755)
 	m = testManager(t, dir, func(o *ManagerOptions) { o.Now = clock.Now })
 	next = m.Get(testPartition)
@@ -182,7 +184,7 @@ func TestADeletedTopicLeavesNothingToItsSuccessor(t *testing.T) {
 	m.RunDeletions()
 	left, _ := os.ReadDir(dir)
 	for _, f := range left {
-		if strings.HasSuffix(f.Name(), deleteSuffix) {
+		if strings.HasSuffix(f.Name(), datadir.DeleteSuffix) {
 			t.Errorf("%s was left at the start", f.Name())
 		}
 	}
@@ -226,7 +228,7 @@ func TestADeletedTopicLeavesNothingToItsSuccessorAfterAKill(t *testing.T) {
 	}
 	mustAppend(t, m.Get(testPartition), testBatch(t, 1, 100, 1))
 	kill(m)
-	recoveryPoints, _ := m.dirs[0].recoveryPoints.Read()
+	recoveryPoints, _ := m.dirs[0].RecoveryPoints.Read()
 	next := testManager(t, dir, nil).Get(testPartition)
 	if next.LocalStartOffset() != 0 || next.LogEndOffset() != 1 || recoveryPoints[testPartition] != 0 {
 		t.Errorf("the new log is from %d to %d, recovery points %v", next.LocalStartOffset(), next.LogEndOffset(), recoveryPoints)
@@ -307,7 +309,7 @@ func TestQuietLogIsCompactedAfterItsLag(t *testing.T) {
 			l.RaiseHighWatermark(l.LogEndOffset(), l.LeaderEpoch())
 		}
 		now = now.Add(step.passed)
-		if isCleaned, err := m.cleaner.CleanOnce(t.Context()); err != nil || isCleaned != step.isCleaned {
+		if isCleaned, err := m.Cleaner().CleanOnce(t.Context()); err != nil || isCleaned != step.isCleaned {
 			t.Fatalf("step %d: compacted is %v, %v", i, isCleaned, err)
 		}
 	}
@@ -336,16 +338,16 @@ func TestAReplicaThatMovesBackIsAsOnDiskAsItWas(t *testing.T) {
 			t.Fatal(err)
 		}
 		for j, d := range m.dirs {
-			points, err := d.recoveryPoints.Read()
+			points, err := d.RecoveryPoints.Read()
 			if err != nil {
 				t.Fatal(err)
 			}
-			if point := points[testPartition]; j == (i+1)%2 && point > l.RecoveryPoint() {
-				t.Errorf("%d: the checkpoint has the recovery point %d, the log has %d", i, point, l.RecoveryPoint())
+			if point := points[testPartition]; j == (i+1)%2 && point > diskOf(l).RecoveryPoint() {
+				t.Errorf("%d: the checkpoint has the recovery point %d, the log has %d", i, point, diskOf(l).RecoveryPoint())
 			}
 		}
-		if points, err := l.location.Load().dir.recoveryPoints.Read(); err != nil || points[testPartition] != l.RecoveryPoint() {
-			t.Errorf("%d: the checkpoint has the recovery point %d, the log has %d, %v", i, points[testPartition], l.RecoveryPoint(), err)
+		if points, err := filesOf(l).DataDir.RecoveryPoints.Read(); err != nil || points[testPartition] != diskOf(l).RecoveryPoint() {
+			t.Errorf("%d: the checkpoint has the recovery point %d, the log has %d, %v", i, points[testPartition], diskOf(l).RecoveryPoint(), err)
 		}
 	}
 }
@@ -463,7 +465,7 @@ func TestAnIndexThatPointsNowhereCannotHideRecords(t *testing.T) {
 	if err := m.Close(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	name := filepath.Join(dir, "t-0", segmentName(0, indexSuffix))
+	name := filepath.Join(dir, "t-0", segment.FileName(0, segment.IndexSuffix))
 	content, _ := os.ReadFile(name)
 	for i := range content {
 		content[i] ^= 0xa5

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/log/internal/cleaner"
 )
 
 // WriteMetrics writes the metrics of the data directories and of compaction.
@@ -56,7 +57,7 @@ func (m *Manager) WriteMetrics(w *exposition.Writer) {
 	w.Gauge("barnabas_log_stale_logs", "Old logs that are kept while their compacted partitions are copied again.", int64(len(m.StaleLogs())))
 }
 
-func writeCleanerMetrics(w *exposition.Writer, s CleanerStatus) {
+func writeCleanerMetrics(w *exposition.Writer, s cleaner.Status) {
 	w.Gauge("kafka_log_logcleanermanager_uncleanable_partitions_count", "Logs that cannot be compacted because of an error.", int64(s.UncleanableCount))
 	w.Gauge("kafka_log_logcleanermanager_max_dirty_percent", "Uncompacted fraction of the dirtiest log at the last check.")
 	w.Float(s.MaxDirtyRatio * 100)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -35,7 +37,7 @@ func TestReadOfRenamedLogHidesNoAbortedTransaction(t *testing.T) {
 		var m *Manager
 		reading := false
 		hook := func(file string) {
-			if reading && strings.HasSuffix(file, txnIndexSuffix) {
+			if reading && strings.HasSuffix(file, segment.TxnIndexSuffix) {
 				reading = false
 				if err := rename(m); err != nil {
 					t.Error(err)
@@ -44,10 +46,10 @@ func TestReadOfRenamedLogHidesNoAbortedTransaction(t *testing.T) {
 		}
 		m = testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS = dirs, hookedFS{hook: hook} })
 		l := testLog(t, m, nil)
-		if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), noLeaderEpoch); err != nil {
+		if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), replica.NoLeaderEpoch); err != nil {
 			t.Fatal(err)
 		}
-		l.RaiseHighWatermark(2, noLeaderEpoch)
+		l.RaiseHighWatermark(2, replica.NoLeaderEpoch)
 		copyAll(t, m, dirs[1])
 		reading = true
 		read, err := l.ReadLocal(0, 1<<20, UpToLastStable, true)

@@ -137,7 +137,7 @@ func numberedLog(t *testing.T, fsys FS, clock *testClock) (*Manager, *Log) {
 			t.Fatal(err)
 		}
 	}
-	l.setHighWatermark(syncedNumbers)
+	producersOf(l).SetHighWatermark(syncedNumbers)
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
 	}

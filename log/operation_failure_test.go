@@ -129,7 +129,7 @@ func TestCompactionFailsAtEveryDiskOperation(t *testing.T) {
 					}
 					kill(m)
 					m, l = c.open("boot-1")
-					l.setHighWatermark(l.LogEndOffset())
+					producersOf(l).SetHighWatermark(l.LogEndOffset())
 					c.check(l, "after a start")
 					c.compact(m)
 					c.check(l, "after a start and a compaction")

@@ -1,12 +1,18 @@
 package log
 
 import (
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -40,7 +46,7 @@ func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 			m.RunProgress()
 			kill(m)
 			own := map[string][]byte{}
-			for _, pattern := range []string{progressName, JournalDirName + "/*"} {
+			for _, pattern := range []string{datadir.ProgressName, JournalDirName + "/*"} {
 				names, _ := filepath.Glob(filepath.Join(dir, pattern))
 				for _, name := range names {
 					b, err := os.ReadFile(name)
@@ -91,7 +97,7 @@ func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 				kill(m)
 			}
 			if tt.broken { // a log that cannot be loaded keeps the journal from being emptied
-				if err := os.MkdirAll(filepath.Join(dir, "broken-0", segmentName(0, logSuffix)), 0o755); err != nil {
+				if err := os.MkdirAll(filepath.Join(dir, "broken-0", segment.FileName(0, segment.LogSuffix)), 0o755); err != nil {
 					t.Fatal(err)
 				}
 				m, _ = open("boot-1")
@@ -128,26 +134,26 @@ func TestJournalIsNotAppliedOverAnotherHistory(t *testing.T) {
 			dir := t.TempDir()
 			m := testManager(t, dir, nil)
 			l := testLog(t, m, nil)
-			var segment []byte
-			var records []journalRecord
+			var stored []byte
+			var records []journal.Record
 			for offset := range int64(10) {
 				batch := testBatch(t, 1, 100, offset)
 				mustAppend(t, l, batch)
 				if offset < int64(tt.kept) {
-					segment = append(segment, batch...)
+					stored = append(stored, batch...)
 				}
 				if offset >= 2 {
-					records = append(records, journalRecord{key: journalKeyOf(l), offset: offset, batches: batch})
+					records = append(records, journal.Record{Key: diskOf(l).JournalKey(), Offset: offset, Batches: batch})
 				}
 			}
 			kill(m)
 			for i := range tt.appended {
 				batch := testBatch(t, 1, 100, 1000)
 				protocol.SetBatchOffset(batch, int64(tt.kept+i), 1)
-				segment = append(segment, batch...)
+				stored = append(stored, batch...)
 			}
-			noError(t, os.WriteFile(filepath.Join(l.Dir(), segmentName(0, logSuffix)), segment, 0o644),
-				os.WriteFile(filepath.Join(dir, journalPrefix+"0"), journalFileV1(records), 0o644))
+			noError(t, os.WriteFile(filepath.Join(l.Dir(), segment.FileName(0, segment.LogSuffix)), stored, 0o644),
+				os.WriteFile(filepath.Join(dir, journal.Prefix+"0"), journalFileV1(records), 0o644))
 			if tt.epochs != "" {
 				noError(t, os.WriteFile(filepath.Join(l.Dir(), "leader-epoch-checkpoint"), []byte(tt.epochs), 0o644))
 			}
@@ -161,4 +167,16 @@ func TestJournalIsNotAppliedOverAnotherHistory(t *testing.T) {
 			}
 		})
 	}
+}
+
+// journalFileV1 returns a file of version 1 of the journal.
+func journalFileV1(records []journal.Record) []byte {
+	table, salt := crc32.MakeTable(crc32.Castagnoli), binary.BigEndian.AppendUint64(nil, 7)
+	b := slices.Concat([]byte("BNJOUR01"), binary.BigEndian.AppendUint64(nil, 1), salt)
+	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, table))
+	for _, r := range records {
+		record := append(journal.AppendRecordHeader(nil, r, int64(len(r.Batches))), r.Batches...)
+		b = append(binary.BigEndian.AppendUint32(b, crc32.Checksum(slices.Concat(salt, record), table)), record...)
+	}
+	return b
 }

@@ -31,11 +31,11 @@ func (c *compactedLog) start() {
 		o.Now, o.Cleaner = c.clock.Now, &CleanerOptions{DedupeBufferSize: 1 << 20}
 		o.Config = configWith(func(c *Config) { c.Compact, c.Delete = true, false })
 	}), nil)
-	c.setHighWatermark(c.LogEndOffset())
+	producersOf(c.Log).SetHighWatermark(c.LogEndOffset())
 }
 
 func (c *compactedLog) stop() {
-	if err := c.manager.Close(context.Background()); err != nil {
+	if err := managerOf(c.Log).Close(context.Background()); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -47,7 +47,7 @@ func (c *compactedLog) write(opts protocol.BatchOptions) {
 		c.t.Fatal(err)
 	}
 	mustAppend(c.t, c.Log, b)
-	c.setHighWatermark(c.LogEndOffset())
+	producersOf(c.Log).SetHighWatermark(c.LogEndOffset())
 }
 
 func (c *compactedLog) beginTxn() {
@@ -63,12 +63,12 @@ func (c *compactedLog) commitAndCompact() {
 	}
 	for range 30 {
 		c.write(protocol.BatchOptions{})
-		c.manager.RunRolledFlush()
-		c.manager.RunProducerExpiration()
-		if _, err := c.manager.Cleaner().CleanOnce(context.Background()); err != nil {
+		managerOf(c.Log).RunRolledFlush()
+		managerOf(c.Log).RunProducerExpiration()
+		if _, err := managerOf(c.Log).Cleaner().CleanOnce(context.Background()); err != nil {
 			c.t.Fatal(err)
 		}
-		c.manager.RunProgress()
+		managerOf(c.Log).RunProgress()
 		c.clock.advance(24 * time.Hour)
 	}
 }
@@ -98,7 +98,7 @@ func TestKillDoesNotReopenCompactedTransaction(t *testing.T) {
 	c.stop() // leaves a snapshot in which the transaction is open
 	c.start()
 	c.commitAndCompact()
-	kill(c.manager)
+	kill(managerOf(c.Log))
 	c.start()
 	c.wantStable(c.LogEndOffset())
 }
@@ -108,7 +108,7 @@ func TestOldSnapshotDoesNotReopenCompactedTransaction(t *testing.T) {
 	c := newCompactedLog(t)
 	c.beginTxn()
 	c.commitAndCompact()
-	kill(c.manager)
+	kill(managerOf(c.Log))
 	c.leaveOnlySnapshot(1)
 	c.start()
 	c.wantStable(c.LogEndOffset())

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -45,9 +46,9 @@ func (h *testHistory) copyTo(l *Log, isCatchingUp bool) (most int) {
 		_, err := l.AppendAsFollower(slices.Concat(part...), l.LeaderEpoch())
 		noError(h.t, err)
 		if isCatchingUp {
-			l.NoteCopied(int64(len(h.batches)))
+			l.MarkCopied(int64(len(h.batches)))
 		}
-		most = max(most, l.producers.ProducerCount())
+		most = max(most, producersOf(l).Live.ProducerCount())
 	}
 	return most
 }
@@ -68,7 +69,7 @@ func (h *testHistory) wantDuplicates(l *Log, offsets ...int64) {
 func TestHistoryKeepsLatestProducersAndDropsExpiredOnes(t *testing.T) {
 	h := &testHistory{t: t, batches: [][]byte{transactionalBatch(t, 0, 1, 0)}}
 	h.addProducers(1, time.Hour)
-	h.addProducers(6*maxHistoryProducers, threeDays)
+	h.addProducers(6*replay.MaxHistoryProducers, threeDays)
 	retries := append(h.addBackfill(200, 10*threeDays), 1)
 	h.addProducers(500, threeDays)
 	for _, way := range []string{"a kill", "a kill after a snapshot", "a clean stop", "a new leader", "a mirror", "a truncation"} {
@@ -81,7 +82,7 @@ func TestHistoryKeepsLatestProducersAndDropsExpiredOnes(t *testing.T) {
 			switch way {
 			case "a kill", "a kill after a snapshot":
 				if way != "a kill" {
-					l.takeProducerSnapshot()
+					producersOf(l).TakeSnapshot()
 				}
 				m.RunProgress()
 				kill(m)
@@ -97,7 +98,7 @@ func TestHistoryKeepsLatestProducersAndDropsExpiredOnes(t *testing.T) {
 				l = testManager(t, dir, func(o *ManagerOptions) { o.ExpiryTime = func() time.Time { return time.UnixMilli(0) } }).Get(testPartition)
 				most = len(l.ActiveProducers())
 			}
-			if most > 2*maxHistoryProducers+2 {
+			if most > 2*replay.MaxHistoryProducers+2 {
 				t.Errorf("the log has %d producers", most)
 			}
 			if first, err := l.FirstOpenTransaction(); first != 0 || err != nil || l.ActiveProducers()[0].TxnStartOffset != 0 {
@@ -113,11 +114,11 @@ func TestHistoryKeepsLatestProducersAndDropsExpiredOnes(t *testing.T) {
 
 // A replica that is in sync knows that its producers write now, whatever their timestamps.
 func TestReplicaInSyncKeepsEveryProducerOfABackfill(t *testing.T) {
-	p, h := newLimitedProducers(t, 4*maxHistoryProducers), &testHistory{t: t}
+	p, h := newLimitedProducers(t, 4*replay.MaxHistoryProducers), &testHistory{t: t}
 	l := p.logs[0]
 	h.addProducers(100, threeDays)
 	h.copyTo(l, true)
-	h.addProducers(3*maxHistoryProducers, threeDays)
+	h.addProducers(3*replay.MaxHistoryProducers, threeDays)
 	(&testHistory{t: t, batches: h.batches[100:]}).copyTo(l, false)
 	p.pass(1)
 	h.wantDuplicates(l, 100)
@@ -129,7 +130,7 @@ func TestStartBoundsExpiredProducersOfAllLogs(t *testing.T) {
 	fsys := newFaultyFS()
 	m, logs := openPartitions(t, fsys, 1+busy+quiet, func(o *ManagerOptions) { o.NoBackground = true })
 	backfill, old := &testHistory{t: t}, &testHistory{t: t}
-	retries := backfill.addBackfill(3*most/historyDivisor/len(logs), threeDays)
+	retries := backfill.addBackfill(3*most/replay.HistoryDivisor/len(logs), threeDays)
 	backfill.copyTo(logs[0], false)
 	old.addProducers(500, threeDays)
 	for _, l := range logs[1 : 1+busy] {
@@ -143,12 +144,12 @@ func TestStartBoundsExpiredProducersOfAllLogs(t *testing.T) {
 	for _, l := range m.currentLogs() {
 		count += len(l.ActiveProducers())
 	}
-	if added := m.opts.ProducerState.Added(); count > most/historyDivisor*5/4 || added != count {
+	if added := m.opts.ProducerState.Added(); count > most/replay.HistoryDivisor*5/4 || added != count {
 		t.Errorf("the logs have %d producers, and %d count against new ones", count, added)
 	}
-	backfill.wantDuplicates(m.Get(logs[0].partition), retries...)
+	backfill.wantDuplicates(m.Get(filesOf(logs[0]).Partition), retries...)
 	for _, l := range logs[1 : 1+busy] {
-		old.wantDuplicates(m.Get(l.partition), 499-minHistoryProducers, 499)
+		old.wantDuplicates(m.Get(filesOf(l).Partition), 499-replay.MinHistoryProducers, 499)
 	}
 }
 
@@ -169,7 +170,7 @@ func TestHistoryDoesNotMakeNewProducersWait(t *testing.T) {
 			h.addProducers(tt.count, tt.age)
 			retries := h.addBackfill(10, tt.age)
 			noError(t, l.BecomeFollower(1))
-			if peak := h.copyTo(l, true); peak > 2*maxHistoryProducers {
+			if peak := h.copyTo(l, true); peak > 2*replay.MaxHistoryProducers {
 				t.Errorf("the copy takes %d producers before the first census", peak)
 			}
 			if tt.leads {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -13,12 +14,12 @@ import (
 // one, and the start must find the others.
 func TestRetriesAreKnownAfterAStart(t *testing.T) {
 	for name, snapshot := range map[string]func(*Log){
-		"snapshots": func(l *Log) { l.takeProducerSnapshot() },
+		"snapshots": func(l *Log) { producersOf(l).TakeSnapshot() },
 		"none":      func(*Log) {},
 		"rolls": func(l *Log) {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			if _, err := l.rollLocked(l.Config(), 0, 0, 0); err != nil {
+			filesOf(l).Mu.Lock()
+			defer filesOf(l).Mu.Unlock()
+			if err := replica.RepairTarget(l).Host.RollAtEndLocked(); err != nil {
 				t.Error(err)
 			}
 		},
@@ -74,9 +75,9 @@ func TestProducersAreTheSameAfterAStart(t *testing.T) {
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	known := func(l *Log) string {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		p, err := l.producersLocked()
+		filesOf(l).Mu.Lock()
+		defer filesOf(l).Mu.Unlock()
+		p, err := producersOf(l).StateLocked()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +109,7 @@ func TestProducersAreTheSameAfterAStart(t *testing.T) {
 				mustAppend(t, l, b)
 				sequences[id] += int32(count)
 				if r.IntN(30) == 0 {
-					l.takeProducerSnapshot()
+					producersOf(l).TakeSnapshot()
 				}
 			}
 			want := known(l)

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -109,7 +110,7 @@ func TestNewProducersWaitUntilOthersAreIdle(t *testing.T) {
 	if open := p.logs[0].ActiveProducers()[0]; open.ProducerID != 1 || open.TxnStartOffset != 0 {
 		t.Errorf("the producer with an open transaction is forgotten: %+v", open)
 	}
-	if !p.logs[0].snapshotDue() {
+	if !producersOf(p.logs[0]).SnapshotDue() {
 		t.Error("a start after a kill would load the forgotten producers")
 	}
 }
@@ -119,7 +120,7 @@ func TestOnlyFollowersForgetActiveProducers(t *testing.T) {
 	p.age = 0
 	p.add(0, "", 0, 200)
 	p.add(1, "", 0, 200)
-	p.logs[0].producers = nil // it is loaded again, as after a restart
+	producersOf(p.logs[0]).Live = nil // it is loaded again, as after a restart
 	p.wantDuplicate(0, 0, 0, true)
 	p.pass(1)
 	if ann, bob, flink := p.add(0, "ann", 1000, 50), p.add(0, "bob", 2000, 50), p.add(0, "flink", 3000, 30); ann != 10 || bob != 5 || flink != 30 {
@@ -161,7 +162,7 @@ func TestEndedTransactionsMakeRoomForNewProducers(t *testing.T) {
 
 func TestOpenTransactionsCannotExhaustTheMemory(t *testing.T) {
 	p := newLimitedProducers(t, 320)
-	p.opts.Memory = mempool.New(1000 * producerSize)
+	*private[*mempool.Budget](p.node.Limit, "memory") = mempool.New(1000 * replay.ProducerSize)
 	if admitted := p.add(0, "flink", 0, 1000); admitted != 400 {
 		t.Fatalf("%d transactions are open, want 400", admitted)
 	}
@@ -190,8 +191,8 @@ func TestProducerSizeMatchesHeap(t *testing.T) {
 		p := newLimitedProducers(t, 0)
 		p.add(0, "ann", 0, count)
 		with := testkit.LiveHeap()
-		p.logs[0].producers = nil
-		testkit.CheckCharge(t, fmt.Sprint(count, " producers"), count*producerSize, with-testkit.LiveHeap())
+		producersOf(p.logs[0]).Live = nil
+		testkit.CheckCharge(t, fmt.Sprint(count, " producers"), count*replay.ProducerSize, with-testkit.LiveHeap())
 		p.pass(1)
 		if held := p.opts.Memory.Account(mempool.Producers).Held(); held != 0 {
 			t.Errorf("%d bytes count without producers", held)
@@ -205,7 +206,7 @@ func TestFairLimit(t *testing.T) {
 		total  int
 		want   int
 	}{{[]int{100}, 90, 90}, {[]int{100, 10}, 90, 80}, {[]int{50, 10, 50}, 90, 40}, {[]int{0, 0, 500}, 90, 90}, {[]int{30, 30, 31}, 90, 30}} {
-		if got := maxMinFairCap(tt.counts, tt.total); got != tt.want {
+		if got := replay.MaxMinFairCap(tt.counts, tt.total); got != tt.want {
 			t.Errorf("%v limited to %d: %d each, not %d", tt.counts, tt.total, got, tt.want)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -93,7 +94,7 @@ func newDamageHistory(t *testing.T, seed uint64) *damageHistory {
 		h.batches, h.offsets = append(h.batches, b), append(h.offsets, base+int64(len(records)))
 	}
 	h.replica, h.source = newRepairedReplica(t, h.isCompacted, h.batches...), newRepairedReplica(t, h.isCompacted, h.batches...)
-	noError(t, h.replica.location.Load().dir.recoveryPoints.write())
+	noError(t, filesOf(h.replica.Log).DataDir.RecoveryPoints.Store())
 	return h
 }
 
@@ -101,7 +102,7 @@ func (h *damageHistory) run() {
 	r, favorite := h.replica, h.random.Int64N(h.offsets[len(h.batches)])
 	rounds, hasDied := 1+h.random.IntN(3), false
 	for round := range rounds {
-		segments, disk, boot := *r.segments.Load(), r.fsys.disk, r.manager.opts.BootID
+		segments, disk, boot := filesOf(r.Log).Segments(), r.fsys.disk, filesOf(r.Log).BootID
 		ending := h.random.IntN(3)
 		if hasDied {
 			ending, hasDied = 1+h.random.IntN(2), false
@@ -109,7 +110,7 @@ func (h *damageHistory) run() {
 		switch ending {
 		case 0:
 			h.t.Log("clean stop")
-			mustClose(h.t, r.manager)
+			mustClose(h.t, managerOf(r.Log))
 		case 1:
 			h.t.Log("power cut")
 			disk, boot = disk.AfterPowerCut(h.random.Uint64()), fmt.Sprint("boot-", round+2)
@@ -120,11 +121,11 @@ func (h *damageHistory) run() {
 		for range 1 + h.random.IntN(3) {
 			i := h.random.IntN(len(segments))
 			if h.random.IntN(3) > 0 {
-				i = max(segments.floor(favorite), 0)
+				i = max(segments.Floor(favorite), 0)
 			}
 			// The loss of a log's last batches can take its only evidence with it. The simulation has the cases in which it does not.
-			if i < len(segments)-1 && segments[i+1].baseOffset < h.offsets[len(h.batches)] {
-				h.injure(segments[i].baseOffset, segments[i+1].baseOffset)
+			if i < len(segments)-1 && segments[i+1].BaseOffset < h.offsets[len(h.batches)] {
+				h.injure(segments[i].BaseOffset, segments[i+1].BaseOffset)
 			}
 		}
 		if h.random.IntN(3) == 0 {
@@ -165,7 +166,7 @@ func (h *damageHistory) injure(base, end int64) {
 		return
 	}
 	r := h.replica
-	path := r.Dir() + "/" + segmentName(base, logSuffix)
+	path := r.Dir() + "/" + segment.FileName(base, segment.LogSuffix)
 	f, err := r.fsys.disk.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return // it is lost already
@@ -195,9 +196,9 @@ func (h *damageHistory) injure(base, end int64) {
 		}
 		f.WriteAt([]byte{b[0] ^ bit}, pos)
 		// A batch that now ends with its segment, and whose followers are lost, is like one behind a gap that compaction has left.
-		header := make([]byte, headerPeekSize)
+		header := make([]byte, segment.HeaderPeekSize)
 		n, _ := f.ReadAt(header, start)
-		if moved, err := parseBatchHeader(header[:n], start); err == nil && pos < start+8 && moved.lastOffset+1 == end {
+		if moved, err := segment.ParseHeader(header[:n], start); err == nil && pos < start+8 && moved.LastOffset+1 == end {
 			h.t.Log("that is undone")
 			f.WriteAt(b, pos)
 		}
@@ -222,7 +223,7 @@ func (h *damageHistory) injure(base, end int64) {
 		h.t.Logf("segment %d: unreadable", base)
 		noError(h.t, r.fsys.disk.MakeUnreadable(path, 0, 512))
 	default:
-		lost := [][]string{{logSuffix}, segmentSuffixes, {indexSuffix}, {indexSuffix, timeIndexSuffix}}[h.random.IntN(4)]
+		lost := [][]string{{segment.LogSuffix}, segment.Suffixes, {segment.IndexSuffix}, {segment.IndexSuffix, segment.TimeIndexSuffix}}[h.random.IntN(4)]
 		h.t.Logf("segment %d: %v removed", base, lost)
 		r.remove(base, lost...)
 	}
@@ -236,10 +237,10 @@ func (h *damageHistory) loseSideFile() {
 	noError(h.t, err)
 	name := entries[h.random.IntN(len(entries))].Name()
 	if h.random.IntN(2) == 0 {
-		name = damageFileName
+		name = segment.DamageFileName
 	}
-	isEvidence := name == "leader-epoch-checkpoint" || (name == damageFileName && h.needsList)
-	if !strings.HasSuffix(name, logSuffix) && !isEvidence && r.fsys.disk.Remove(r.Dir()+"/"+name) == nil {
+	isEvidence := name == "leader-epoch-checkpoint" || (name == segment.DamageFileName && h.needsList)
+	if !strings.HasSuffix(name, segment.LogSuffix) && !isEvidence && r.fsys.disk.Remove(r.Dir()+"/"+name) == nil {
 		h.t.Log(name, "removed")
 		r.fsys.disk.SyncNames()
 	}
@@ -288,7 +289,7 @@ func (h *damageHistory) repairOne(isPartial bool) {
 	hole := holes[h.random.IntN(len(holes))]
 	if first, last := slices.Index(h.offsets, hole.From), slices.Index(h.offsets, hole.To); isPartial && first >= 0 && last > first {
 		first += h.random.IntN(last - first)
-		hole = OffsetRange{h.offsets[first], h.offsets[first+1+h.random.IntN(last-first)]}
+		hole = OffsetRange{From: h.offsets[first], To: h.offsets[first+1+h.random.IntN(last-first)]}
 	}
 	err := h.replica.repairFrom(h.source, hole)
 	h.t.Logf("repair of %v: %v", hole, err)

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -33,17 +34,17 @@ func TestFirstBatchesOfAProducerKeepTheirOrder(t *testing.T) {
 					}
 				}
 			}
-			partition := l.partition
+			partition := filesOf(l).Partition
 			if tt.byID {
 				partition.Topic = ""
 			}
 			for _, sequence := range tt.rejected {
-				l.manager.NoteRejected(partition, l.TopicID(), idempotentBatch(t, 1, sequence), tt.cause)
+				managerOf(l).RecordRejected(partition, l.TopicID(), idempotentBatch(t, 1, sequence), tt.cause)
 			}
 			if !tt.isEmpty {
 				send(2, []int32{0}, nil)
 			}
-			send(1, tt.held, errEarlierBatchMissing)
+			send(1, tt.held, replica.ErrEarlierBatchMissing)
 			send(1, tt.appended, nil)
 		})
 	}
@@ -64,21 +65,10 @@ func TestBatchDoesNotOvertakeOneThatWasNotWritten(t *testing.T) {
 		t.Fatal("written")
 	}
 	fsys.set(nil)
-	if err := send(1, 1); err != errEarlierBatchMissing {
+	if err := send(1, 1); err != replica.ErrEarlierBatchMissing {
 		t.Errorf("a batch that overtakes another: %v", err)
 	}
 	if err := send(1, 0); err != nil {
 		t.Errorf("in order: %v", err)
-	}
-}
-
-// Clients choose their producer ids.
-func TestOnlyTheOldestRejectionsAreForgotten(t *testing.T) {
-	var r rejectedBatches
-	for id := range int64(2*maxRecentRejections + 1) {
-		r.put(rejectedKey{producerID: id}, int32(id))
-	}
-	if got := r.take(rejectedKey{producerID: maxRecentRejections - 1}, rejectedKey{producerID: maxRecentRejections}); len(got) != 1 {
-		t.Errorf("the sequences %v are remembered", got)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -28,16 +30,16 @@ func (r *repairedReplica) reader() CopyReader {
 // snapshots keep the transaction.
 func (r *repairedReplica) compactAway(offset, marker int64) {
 	r.t.Helper()
-	replaced, err := r.newReplacement(OffsetRange{offset, offset + 1}, nil)
+	replaced, err := replica.RepairTarget(r.Log).NewReplacement(OffsetRange{From: offset, To: offset + 1}, nil)
 	noError(r.t, err)
-	defer replaced.discard()
-	noError(r.t, replaced.add(&Copy{Next: offset + 1}, offset+1, false))
-	noError(r.t, replaced.rewriteSegments())
-	noError(r.t, r.clearDamage(offset, offset+1))
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	segments := *r.segments.Load()
-	noError(r.t, r.replaceTxnIndexLocked(segments[segments.floor(marker)], nil))
+	defer replaced.Discard()
+	noError(r.t, replaced.Add(&Copy{Next: offset + 1}, offset+1, false))
+	noError(r.t, replaced.RewriteSegments())
+	noError(r.t, filesOf(r.Log).ClearDamage(offset, offset+1))
+	filesOf(r.Log).Mu.Lock()
+	defer filesOf(r.Log).Mu.Unlock()
+	segments := filesOf(r.Log).Segments()
+	noError(r.t, filesOf(r.Log).ReplaceTxnIndexLocked(segments[segments.Floor(marker)], nil))
 }
 
 // abortedFarFromTheEnd has an aborted transaction at offset 3, whose marker at offset 12 is two segments later.
@@ -48,9 +50,9 @@ func abortedFarFromTheEnd(t *testing.T) (source, r *repairedReplica) {
 	}
 	all[3], all[12] = transactionalBatch(t, 3, 7, 0), inEpochZero(markerAt(12, 7, false))
 	source, r = newRepairedReplica(t, true, all...), newRepairedReplica(t, true, all...)
-	r.add(keyedAt(t, 16, 0, "large", strings.Repeat(".", recallSizeAfterCrash)))
+	r.add(keyedAt(t, 16, 0, "large", strings.Repeat(".", replay.RecallSizeAfterCrash)))
 	r.compactAway(3, 12)
-	r.zero(2, OffsetRange{2, 4})
+	r.zero(2, OffsetRange{From: 2, To: 4})
 	return source, r
 }
 
@@ -64,40 +66,40 @@ func (r *repairedReplica) wantAbortOfOffsetThree() {
 func TestRepairIndexesAnAbortedBatchThatCompactionHadRemoved(t *testing.T) {
 	t.Run("alone", func(t *testing.T) {
 		source, r := abortedFarFromTheEnd(t)
-		noError(t, r.repairFrom(source, OffsetRange{2, 4}))
+		noError(t, r.repairFrom(source, OffsetRange{From: 2, To: 4}))
 		r.wantAbortOfOffsetThree()
 	})
 	t.Run("after other damage", func(t *testing.T) {
 		source, r := abortedFarFromTheEnd(t)
 		r.flip(0, 70)
-		noError(t, r.repairFrom(source, OffsetRange{2, 4}))
-		noError(t, r.repairFrom(source, OffsetRange{0, 1}))
+		noError(t, r.repairFrom(source, OffsetRange{From: 2, To: 4}))
+		noError(t, r.repairFrom(source, OffsetRange{From: 0, To: 1}))
 		r.wantAbortOfOffsetThree()
 	})
 	for _, isLost := range []bool{false, true} {
 		t.Run(fmt.Sprint("before other damage, which is lost: ", isLost), func(t *testing.T) {
 			source, r := abortedFarFromTheEnd(t)
 			r.flip(7, 70)
-			if err := r.repairFrom(source, OffsetRange{2, 4}); !errors.Is(err, ErrTxnUndecided) || r.Damage()[0].From != 3 {
+			if err := r.repairFrom(source, OffsetRange{From: 2, To: 4}); !errors.Is(err, ErrTxnUndecided) || r.Damage()[0].From != 3 {
 				t.Fatalf("%v, with the damage %v", err, r.Damage())
 			}
 			if isLost {
-				noError(t, r.AcceptLoss(7, 8))
+				noError(t, markAccepted(r.Log, 7, 8))
 			} else {
-				noError(t, r.repairFrom(source, OffsetRange{7, 8}))
+				noError(t, r.repairFrom(source, OffsetRange{From: 7, To: 8}))
 			}
-			noError(t, r.repairFrom(source, OffsetRange{3, 4}))
+			noError(t, r.repairFrom(source, OffsetRange{From: 3, To: 4}))
 			r.wantAbortOfOffsetThree()
 		})
 	}
 	t.Run("a crash before the replay", func(t *testing.T) {
 		source, r := abortedFarFromTheEnd(t)
-		replaced, err := r.newReplacement(OffsetRange{2, 4}, source.reader())
+		replaced, err := replica.RepairTarget(r.Log).NewReplacement(OffsetRange{From: 2, To: 4}, source.reader())
 		noError(t, err)
-		noError(t, replaced.copyUpTo(4, false))
-		noError(t, replaced.rewriteSegments())
+		noError(t, replaced.CopyUpTo(4, false))
+		noError(t, replaced.RewriteSegments())
 		r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
-		noError(t, r.releaseIntact(OffsetRange{2, 4}))
+		noError(t, replica.RepairTarget(r.Log).ReleaseIntact(OffsetRange{From: 2, To: 4}))
 		r.wantAbortOfOffsetThree()
 	})
 }
@@ -107,10 +109,10 @@ func TestRepairDoesNotTakeALaterMarkerForTheOneThatIsGone(t *testing.T) {
 	all := [][]byte{keyedAt(t, 0, 0, "a", "1"), transactionalBatch(t, 1, 7, 0), inEpochZero(markerAt(2, 7, false)),
 		transactionalBatch(t, 3, 7, 1), inEpochZero(markerAt(4, 7, true)), keyedAt(t, 5, 0, "b", "1")}
 	source, r := newRepairedReplica(t, true, withoutBatches(all, 1, 2)...), newRepairedReplica(t, true, all...)
-	source.setBounds(CompactionBounds{CleanBelow: 5, RemovedBelow: 5})
-	r.setBounds(CompactionBounds{CleanBelow: 5})
-	r.zero(2, OffsetRange{2, 5})
-	noError(t, r.repairFrom(source, OffsetRange{2, 5}))
+	diskOf(source.Log).SetBounds(CompactionBounds{CleanBelow: 5, RemovedBelow: 5})
+	diskOf(r.Log).SetBounds(CompactionBounds{CleanBelow: 5})
+	r.zero(2, OffsetRange{From: 2, To: 5})
+	noError(t, r.repairFrom(source, OffsetRange{From: 2, To: 5}))
 	r.want(withoutBatches(all, 1, 2)...)
 }
 
@@ -131,9 +133,9 @@ func TestReplicasWithoutBoundsRepairEachOther(t *testing.T) {
 		cleanBelow int64
 		damage     func(r *repairedReplica, base int64)
 	}{
-		"zeros, with the cleaner's checkpoint": {18, func(r *repairedReplica, base int64) { r.zero(base, OffsetRange{base, base + 3}) }},
+		"zeros, with the cleaner's checkpoint": {18, func(r *repairedReplica, base int64) { r.zero(base, OffsetRange{From: base, To: base + 3}) }},
 		"a flipped bit, without it": {0, func(r *repairedReplica, base int64) {
-			r.change(base, OffsetRange{base, base + 3}, func(f File, pos int64) { f.WriteAt([]byte{0xff}, pos+70) })
+			r.change(base, OffsetRange{From: base, To: base + 3}, func(f File, pos int64) { f.WriteAt([]byte{0xff}, pos+70) })
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -144,12 +146,12 @@ func TestReplicasWithoutBoundsRepairEachOther(t *testing.T) {
 					replicas[i].add(cleanedBatch(t, base, 5000+int64(i)))
 				}
 				replicas[i].add(keyedAt(t, 18, 0, "last", "name"))
-				replicas[i].setBounds(CompactionBounds{CleanBelow: c.cleanBelow, RemovedBelow: 19})
+				diskOf(replicas[i].Log).SetBounds(CompactionBounds{CleanBelow: c.cleanBelow, RemovedBelow: 19})
 				c.damage(replicas[i], 3+9*int64(i))
 			}
 			for i, r := range replicas {
 				base := 3 + 9*int64(i)
-				noError(t, r.repairFrom(replicas[1-i], OffsetRange{base, base + 3}))
+				noError(t, r.repairFrom(replicas[1-i], OffsetRange{From: base, To: base + 3}))
 				if !bytes.Contains(r.stored(), cleanedBatch(t, base, 5001-int64(i))) || len(r.Damage()) > 0 {
 					t.Errorf("replica %d lacks the copy, and has the damage %v", i, r.Damage())
 				}
@@ -166,18 +168,18 @@ func TestLastResortBringsNoRemovedRecordBack(t *testing.T) {
 		keyedAt(t, 8, 0, "b", ""), keyedAt(t, 9, 0, "v", "1"), keyedAt(t, 10, 0, "a", ""), keyedAt(t, 11, 0, "w", "1")}
 	swept := withoutBatches(all, 1, 2, 3, 6, 8, 10)
 	ahead, behind, third := newRepairedReplica(t, true, swept...), newRepairedReplica(t, true, all...), newRepairedReplica(t, true, all...)
-	ahead.setBounds(CompactionBounds{CleanBelow: 11, RemovedBelow: 12})
-	ahead.zero(4, OffsetRange{1, 5})
-	behind.zero(8, OffsetRange{8, 9})
-	third.zero(10, OffsetRange{10, 11})
-	for _, err := range []error{ahead.repairFrom(behind, OffsetRange{1, 5}), behind.repairFrom(ahead, OffsetRange{8, 9})} {
+	diskOf(ahead.Log).SetBounds(CompactionBounds{CleanBelow: 11, RemovedBelow: 12})
+	ahead.zero(4, OffsetRange{From: 1, To: 5})
+	behind.zero(8, OffsetRange{From: 8, To: 9})
+	third.zero(10, OffsetRange{From: 10, To: 11})
+	for _, err := range []error{ahead.repairFrom(behind, OffsetRange{From: 1, To: 5}), behind.repairFrom(ahead, OffsetRange{From: 8, To: 9})} {
 		if noCopy, _ := errors.AsType[*NoCopyError](err); noCopy == nil || !noCopy.HasRecords || !noCopy.HasLastResort {
 			t.Fatalf("the usual repair returns %#v", err)
 		}
 	}
-	noError(t, ahead.RepairAsLastResort(OffsetRange{1, 5}, behind.reader(), []CopyReader{third.reader()}))
+	noError(t, ahead.RepairAsLastResort(OffsetRange{From: 1, To: 5}, behind.reader(), []CopyReader{third.reader()}))
 	ahead.want(swept...)
-	noError(t, behind.repairFrom(ahead, OffsetRange{8, 9}))
+	noError(t, behind.repairFrom(ahead, OffsetRange{From: 8, To: 9}))
 	behind.want(slices.Concat(swept[:4], all[9:])...)
 }
 
@@ -190,11 +192,11 @@ func TestLastResortDoesNotGuessTheOutcomeOfATransaction(t *testing.T) {
 			own, zeroed = withoutBatches(all, 1, 4), 0
 		}
 		source, r := newRepairedReplica(t, true, all...), newRepairedReplica(t, true, own...)
-		r.setBounds(CompactionBounds{CleanBelow: 7, RemovedBelow: 7})
-		r.zero(2, OffsetRange{0, 3})
-		r.zero(zeroed, OffsetRange{0, 3})
-		source.zero(4, OffsetRange{4, 5})
-		err := r.RepairAsLastResort(OffsetRange{0, 3}, source.reader(), nil)
+		diskOf(r.Log).SetBounds(CompactionBounds{CleanBelow: 7, RemovedBelow: 7})
+		r.zero(2, OffsetRange{From: 0, To: 3})
+		r.zero(zeroed, OffsetRange{From: 0, To: 3})
+		source.zero(4, OffsetRange{From: 4, To: 5})
+		err := r.RepairAsLastResort(OffsetRange{From: 0, To: 3}, source.reader(), nil)
 		if noCopy, _ := errors.AsType[*NoCopyError](err); isRemoved && (noCopy == nil || !noCopy.HasRecords) {
 			t.Errorf("without a marker on either replica: %#v", err)
 		} else if !isRemoved {
@@ -208,13 +210,13 @@ func TestWidenedCopyPassesAnAcceptedLoss(t *testing.T) {
 	all := [][]byte{keyedAt(t, 0, 0, "x", "1"), keyedAt(t, 1, 0, "y", "1"), keyedAt(t, 2, 0, "z", "1"), keyedAt(t, 3, 0, "a", "1"),
 		keyedAt(t, 4, 0, "w", "1"), keyedAt(t, 5, 0, "a", ""), keyedAt(t, 6, 0, "v", "1")}
 	source, r := newRepairedReplica(t, true, withoutBatches(all, 3, 5)...), newRepairedReplica(t, true, all...)
-	source.setBounds(CompactionBounds{CleanBelow: 6, RemovedBelow: 6})
+	diskOf(source.Log).SetBounds(CompactionBounds{CleanBelow: 6, RemovedBelow: 6})
 	for _, each := range []*repairedReplica{source, r} {
 		each.flip(1, 65)
-		noError(t, each.AcceptLoss(1, 2))
+		noError(t, markAccepted(each.Log, 1, 2))
 	}
-	r.zero(5, OffsetRange{5, 6})
-	noError(t, r.repairFrom(source, OffsetRange{5, 6}))
+	r.zero(5, OffsetRange{From: 5, To: 6})
+	noError(t, r.repairFrom(source, OffsetRange{From: 5, To: 6}))
 	r.want(withoutBatches(all, 1, 3, 5)...)
 }
 
@@ -224,7 +226,7 @@ func TestRepairOfAFormerlyCompactedLog(t *testing.T) {
 	for name, batches := range map[string][][]byte{"several gaps": withoutBatches(plain, 1, 3), "one gap": withoutBatches(plain, 2, 3)} {
 		t.Run(name, func(t *testing.T) {
 			source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
-			lost := OffsetRange{0, (*r.segments.Load())[1].baseOffset}
+			lost := OffsetRange{From: 0, To: filesOf(r.Log).Segments()[1].BaseOffset}
 			r.change(0, lost, func(f File, _ int64) { f.Truncate(0) })
 			err := r.repairFrom(source, lost)
 			if name == "one gap" {
@@ -251,7 +253,7 @@ func TestLastResortTakesNoGapForABatchThatWasHere(t *testing.T) {
 	batches := plainBatches(t, 10)
 	source, r := newRepairedReplica(t, false, withoutBatches(batches, 3)...), newRepairedReplica(t, false, batches...)
 	r.flip(3, 70)
-	if err := r.RepairAsLastResort(OffsetRange{3, 4}, source.reader(), nil); !errors.As(err, new(*NoCopyError)) {
+	if err := r.RepairAsLastResort(OffsetRange{From: 3, To: 4}, source.reader(), nil); !errors.As(err, new(*NoCopyError)) {
 		t.Errorf("%v, with the damage %v", err, r.Damage())
 	}
 }
@@ -259,25 +261,25 @@ func TestLastResortTakesNoGapForABatchThatWasHere(t *testing.T) {
 func TestRepairOffersTheBatchesBehindOneThatApacheKafkaSendsDamaged(t *testing.T) {
 	batches := plainBatches(t, 18)
 	r := newRepairedReplica(t, false, batches...)
-	r.change(5, OffsetRange{5, 10}, func(f File, _ int64) { f.Truncate(0) })
+	r.change(5, OffsetRange{From: 5, To: 10}, func(f File, _ int64) { f.Truncate(0) })
 	batches[5][70] ^= 1
-	err := r.Repair(OffsetRange{5, 10}, func(wanted OffsetRange) (Copy, error) {
+	err := r.Repair(OffsetRange{From: 5, To: 10}, func(wanted OffsetRange) (Copy, error) {
 		return CopyOfFetch(wanted, slices.Concat(batches[wanted.From:]...), 18), nil
 	})
-	if noCopy, _ := errors.AsType[*NoCopyError](err); noCopy == nil || noCopy.Part != (OffsetRange{6, 10}) {
+	if noCopy, _ := errors.AsType[*NoCopyError](err); noCopy == nil || noCopy.Part != (OffsetRange{From: 6, To: 10}) {
 		t.Errorf("the repair returns %#v", err)
 	}
 }
 
 func TestReplicaThatIsCopiedAgainDoesNotDenyItsOldRecords(t *testing.T) {
 	r := newRepairedReplica(t, true, plainBatches(t, 10)...)
-	noError(t, r.manager.MarkStale(r.Log))
-	empty, err := r.manager.Create(r.partition, r.TopicID(), r.cfg, "/data")
+	noError(t, managerOf(r.Log).MarkStale(r.Log))
+	empty, err := managerOf(r.Log).Create(filesOf(r.Log).Partition, r.TopicID(), r.cfg, "/data")
 	noError(t, err)
-	if c, err := empty.ReadCopy(OffsetRange{3, 4}, 200); err == nil {
+	if c, err := empty.ReadCopy(OffsetRange{From: 3, To: 4}, 200); err == nil {
 		t.Errorf("it responds with %+v", c)
 	}
-	if _, err := empty.ReadCopy(OffsetRange{10, 11}, 200); err != nil {
+	if _, err := empty.ReadCopy(OffsetRange{From: 10, To: 11}, 200); err != nil {
 		t.Errorf("for offsets that it has never had: %v", err)
 	}
 }

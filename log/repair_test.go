@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -40,14 +42,14 @@ func (r *repairedReplica) start(disk *crashfs.Disk, boot string) {
 	r.fsys = faultyOn(disk)
 	r.Log = testLog(r.t, testManager(r.t, "/data", func(o *ManagerOptions) { o.FS, o.BootID, o.Config = r.fsys, boot, r.cfg }), r.cfg)
 	noError(r.t, r.BecomeFollower(repairTestEpoch))
-	r.setHighWatermark(r.LogEndOffset())
+	producersOf(r.Log).SetHighWatermark(r.LogEndOffset())
 }
 
 func (r *repairedReplica) add(batch []byte) {
 	r.t.Helper()
 	_, err := r.AppendAsFollower(batch, repairTestEpoch)
 	noError(r.t, err)
-	r.setHighWatermark(r.LogEndOffset())
+	producersOf(r.Log).SetHighWatermark(r.LogEndOffset())
 }
 
 // keyedAt returns a batch of one record. An empty value makes a tombstone.
@@ -71,21 +73,21 @@ func plainBatches(t *testing.T, count int64) (batches [][]byte) {
 // change lets damage change the file that holds the batch at offset, and lists the offsets as damaged. It gets the batch's position.
 func (r *repairedReplica) change(offset int64, damaged OffsetRange, damage func(f File, pos int64)) {
 	r.t.Helper()
-	segments := *r.segments.Load()
-	s := segments[segments.floor(offset)]
-	walk, err := r.walkIntactBatches(s, s.size.Load(), r.LogEndOffset(), 0)
+	segments := filesOf(r.Log).Segments()
+	s := segments[segments.Floor(offset)]
+	walk, err := filesOf(r.Log).WalkIntactBatches(s, s.Size.Load(), r.LogEndOffset(), 0)
 	noError(r.t, err)
-	defer walk.close()
-	for walk.next() && walk.header.lastOffset < offset {
+	defer walk.Close()
+	for walk.Next() && walk.Header.LastOffset < offset {
 	}
-	damage(walk.open.file.f, walk.header.pos)
-	noError(r.t, walk.open.file.f.Sync())
-	noError(r.t, r.noteDamage(Damage{From: damaged.From, To: damaged.To, File: walk.open.path, Cause: "a test"}))
+	damage(walk.Open.File.Raw, walk.Header.Pos)
+	noError(r.t, walk.Open.File.Raw.Sync())
+	noError(r.t, filesOf(r.Log).AddDamage(Damage{From: damaged.From, To: damaged.To, File: walk.Open.Path, Cause: "a test"}))
 }
 
 func (r *repairedReplica) flip(offset, at int64) {
 	r.t.Helper()
-	r.change(offset, OffsetRange{offset, offset + 1}, func(f File, pos int64) {
+	r.change(offset, OffsetRange{From: offset, To: offset + 1}, func(f File, pos int64) {
 		var b [1]byte
 		f.ReadAt(b[:], pos+at)
 		f.WriteAt([]byte{b[0] ^ 2}, pos+at)
@@ -102,9 +104,9 @@ func (r *repairedReplica) repairFrom(source *repairedReplica, damaged OffsetRang
 }
 
 func (r *repairedReplica) stored() (all []byte) {
-	for _, s := range *r.segments.Load() {
-		b := make([]byte, s.size.Load())
-		if f, err := r.fsys.disk.OpenFile(s.path(r.Dir(), logSuffix), os.O_RDONLY, 0); err == nil {
+	for _, s := range filesOf(r.Log).Segments() {
+		b := make([]byte, s.Size.Load())
+		if f, err := r.fsys.disk.OpenFile(s.Path(r.Dir(), segment.LogSuffix), os.O_RDONLY, 0); err == nil {
 			f.ReadAt(b, 0)
 		}
 		all = append(all, b...)
@@ -127,15 +129,15 @@ func TestRepairOverwritesAFlippedBitInPlace(t *testing.T) {
 	source := newRepairedReplica(t, false, batches...)
 	for _, offset := range []int64{0, 4, 7, 16, 17} { // the last two are in the active segment
 		r := newRepairedReplica(t, false, batches...)
-		before := *r.segments.Load()
+		before := filesOf(r.Log).Segments()
 		for at := range int64(len(batches[offset])) {
 			r.flip(offset, at)
-			if err := r.repairFrom(source, OffsetRange{offset, offset + 1}); err != nil {
+			if err := r.repairFrom(source, OffsetRange{From: offset, To: offset + 1}); err != nil {
 				t.Fatalf("byte %d of batch %d: %v", at, offset, err)
 			}
 			r.want(batches...)
 		}
-		if !slices.Equal(before, *r.segments.Load()) {
+		if !slices.Equal(before, filesOf(r.Log).Segments()) {
 			t.Errorf("the repair of batch %d has rewritten a segment", offset)
 		}
 		r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
@@ -148,7 +150,7 @@ func TestRepairRejectsAnotherHistory(t *testing.T) {
 	r := newRepairedReplica(t, false, append(common, keyedAt(t, 1, 2, "b", "new"), keyedAt(t, 2, 2, "c", "new"))...)
 	r.flip(1, 70)
 	for _, stale := range [][][]byte{{keyedAt(t, 1, 1, "b", "old")}, {keyedAt(t, 1, 1, "b", "old"), keyedAt(t, 2, 1, "c", "old")}} {
-		err := r.repairFrom(newRepairedReplica(t, false, append(common, stale...)...), OffsetRange{1, 2})
+		err := r.repairFrom(newRepairedReplica(t, false, append(common, stale...)...), OffsetRange{From: 1, To: 2})
 		if !errors.As(err, new(*NoCopyError)) || len(r.Damage()) != 1 {
 			t.Errorf("a repair with records of a replaced leader: %v, damage %v", err, r.Damage())
 		}
@@ -160,7 +162,7 @@ func TestRepairRejectsABadCopy(t *testing.T) {
 	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
 	r.flip(3, 70)
 	for at := range batches[3] {
-		err := r.Repair(OffsetRange{3, 4}, func(wanted OffsetRange) (Copy, error) {
+		err := r.Repair(OffsetRange{From: 3, To: 4}, func(wanted OffsetRange) (Copy, error) {
 			c, err := source.ReadCopy(wanted, 200)
 			c.Batches[at] ^= 4
 			return c, err
@@ -170,7 +172,7 @@ func TestRepairRejectsABadCopy(t *testing.T) {
 		}
 	}
 	withGap := newRepairedReplica(t, false, slices.Delete(slices.Clone(batches), 3, 4)...)
-	if err := r.repairFrom(withGap, OffsetRange{3, 4}); !errors.As(err, new(*NoCopyError)) {
+	if err := r.repairFrom(withGap, OffsetRange{From: 3, To: 4}); !errors.As(err, new(*NoCopyError)) {
 		t.Errorf("a copy that lacks the record: %v", err)
 	}
 }
@@ -178,15 +180,15 @@ func TestRepairRejectsABadCopy(t *testing.T) {
 func TestRepairTakesThePartsThatSourcesHave(t *testing.T) {
 	batches := plainBatches(t, 18)
 	r, first, second := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
-	r.change(5, OffsetRange{5, 10}, func(f File, _ int64) { f.Truncate(0) })
+	r.change(5, OffsetRange{From: 5, To: 10}, func(f File, _ int64) { f.Truncate(0) })
 	first.flip(8, 70)
 	second.flip(6, 70)
-	noCopy, _ := errors.AsType[*NoCopyError](r.repairFrom(first, OffsetRange{5, 10}))
-	if noCopy == nil || noCopy.Part != (OffsetRange{5, 8}) {
+	noCopy, _ := errors.AsType[*NoCopyError](r.repairFrom(first, OffsetRange{From: 5, To: 10}))
+	if noCopy == nil || noCopy.Part != (OffsetRange{From: 5, To: 8}) {
 		t.Fatalf("the first source offers %+v", noCopy)
 	}
 	noError(t, r.repairFrom(first, noCopy.Part))
-	noError(t, r.repairFrom(second, OffsetRange{8, 10}))
+	noError(t, r.repairFrom(second, OffsetRange{From: 8, To: 10}))
 	r.want(batches...)
 }
 
@@ -222,16 +224,16 @@ func TestRepairFitsACopyThatIsCompactedDifferently(t *testing.T) {
 		zeroed                  int64
 		damaged                 OffsetRange
 	}{
-		{"a value whose tombstone is still here", without(1), all, all, clean, dirty, 2, OffsetRange{1, 3}},
-		{"a value whose tombstone is gone here", without(1, 4, 5, 8), all, all, swept, dirty, 2, OffsetRange{1, 3}},
-		{"a batch whose marker is gone here", without(1, 4, 5, 8), without(1), without(1), swept, clean, 6, OffsetRange{4, 7}},
-		{"a tombstone that is gone at the source", all, without(1, 4, 5, 8), without(1, 4), dirty, swept, 4, OffsetRange{4, 5}},
-		{"a marker that is gone at the source", without(1), without(1, 4, 5, 8), without(1, 5, 8), clean, swept, 8, OffsetRange{8, 9}},
+		{"a value whose tombstone is still here", without(1), all, all, clean, dirty, 2, OffsetRange{From: 1, To: 3}},
+		{"a value whose tombstone is gone here", without(1, 4, 5, 8), all, all, swept, dirty, 2, OffsetRange{From: 1, To: 3}},
+		{"a batch whose marker is gone here", without(1, 4, 5, 8), without(1), without(1), swept, clean, 6, OffsetRange{From: 4, To: 7}},
+		{"a tombstone that is gone at the source", all, without(1, 4, 5, 8), without(1, 4), dirty, swept, 4, OffsetRange{From: 4, To: 5}},
+		{"a marker that is gone at the source", without(1), without(1, 4, 5, 8), without(1, 5, 8), clean, swept, 8, OffsetRange{From: 8, To: 9}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, source := newRepairedReplica(t, true, c.own...), newRepairedReplica(t, true, c.source...)
-			r.setBounds(c.ownBounds)
-			source.setBounds(c.sourceBounds)
+			diskOf(r.Log).SetBounds(c.ownBounds)
+			diskOf(source.Log).SetBounds(c.sourceBounds)
 			r.zero(c.zeroed, c.damaged)
 			noError(t, r.repairFrom(source, c.damaged))
 			r.want(c.want...)
@@ -253,8 +255,8 @@ func TestRepairCorrectsTransactionsAndProducers(t *testing.T) {
 	}
 	all = append(all, inEpochZero(markerAt(14, 8, false)))
 	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, slices.Delete(slices.Clone(all), 1, 3)...)
-	noError(t, r.noteDamage(Damage{From: 1, To: 3, IsMissing: true}))
-	noError(t, r.repairFrom(source, OffsetRange{1, 3}))
+	noError(t, filesOf(r.Log).AddDamage(Damage{From: 1, To: 3, IsMissing: true}))
+	noError(t, r.repairFrom(source, OffsetRange{From: 1, To: 3}))
 	for range 2 {
 		r.want(all...)
 		got, _ := r.AbortedTxnsIn(0, 15)
@@ -274,11 +276,11 @@ func TestPowerCutDuringRepairLosesNothing(t *testing.T) {
 	source := newRepairedReplica(t, true, all...)
 	for step, isDone := 1, false; !isDone; step++ {
 		r := newRepairedReplica(t, true, slices.Concat(all[:1], all[2:4], all[6:8], all[9:])...)
-		r.setBounds(CompactionBounds{CleanBelow: 9, RemovedBelow: 9})
+		diskOf(r.Log).SetBounds(CompactionBounds{CleanBelow: 9, RemovedBelow: 9})
 		noError(t, r.SyncBounds())
-		r.zero(2, OffsetRange{1, 3})
+		r.zero(2, OffsetRange{From: 1, To: 3})
 		r.fsys.dieAt = r.fsys.changes + step
-		isDone = r.repairFrom(source, OffsetRange{1, 3}) == nil
+		isDone = r.repairFrom(source, OffsetRange{From: 1, To: 3}) == nil
 		r.start(r.fsys.disk.AfterPowerCut(uint64(step)), "boot-2")
 		for _, b := range slices.Concat(all[:1], all[3:4], all[6:8], all[9:]) {
 			if !bytes.Contains(r.stored(), b) {
@@ -286,7 +288,7 @@ func TestPowerCutDuringRepairLosesNothing(t *testing.T) {
 			}
 		}
 		if damage := r.Damage(); len(damage) > 0 {
-			noError(t, r.repairFrom(source, OffsetRange{damage[0].From, damage[len(damage)-1].To}))
+			noError(t, r.repairFrom(source, OffsetRange{From: damage[0].From, To: damage[len(damage)-1].To}))
 		}
 		r.want(all...)
 	}
@@ -297,7 +299,7 @@ func TestTruncationDuringRepairIsNotUndone(t *testing.T) {
 	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
 	r.flip(8, 70)
 	later := [][]byte{keyedAt(t, 7, 1, "key-7", "other"), keyedAt(t, 8, 1, "key-8", "other"), keyedAt(t, 9, 1, "key-9", "other")}
-	err := r.Repair(OffsetRange{8, 9}, func(wanted OffsetRange) (Copy, error) {
+	err := r.Repair(OffsetRange{From: 8, To: 9}, func(wanted OffsetRange) (Copy, error) {
 		_, err := r.TruncateTo(7, repairTestEpoch)
 		noError(t, err)
 		r.add(slices.Concat(later...))
@@ -312,8 +314,8 @@ func TestTruncationDuringRepairIsNotUndone(t *testing.T) {
 func TestRepairFromAFetch(t *testing.T) {
 	batches := plainBatches(t, 18)
 	r := newRepairedReplica(t, false, batches...)
-	r.change(5, OffsetRange{5, 10}, func(f File, _ int64) { f.Truncate(0) })
-	noError(t, r.Repair(OffsetRange{5, 10}, func(wanted OffsetRange) (Copy, error) {
+	r.change(5, OffsetRange{From: 5, To: 10}, func(f File, _ int64) { f.Truncate(0) })
+	noError(t, r.Repair(OffsetRange{From: 5, To: 10}, func(wanted OffsetRange) (Copy, error) {
 		return CopyOfFetch(wanted, slices.Concat(batches[wanted.From:]...)[:250], 18), nil // it ends inside a batch
 	}))
 	r.want(batches...)
@@ -323,21 +325,21 @@ func TestRepairFromAFetch(t *testing.T) {
 func TestRepairOfALogWithoutEpochsTakesCommittedRecords(t *testing.T) {
 	batches := plainBatches(t, 18)
 	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
-	mustClose(t, r.manager)
+	mustClose(t, managerOf(r.Log))
 	files, err := r.fsys.ReadDir(r.Dir())
 	noError(t, err)
 	for _, f := range files {
 		noError(t, r.fsys.Remove(r.Dir()+"/"+f.Name()))
 	}
 	r.start(r.fsys.disk, "boot-1")
-	source.setHighWatermark(0)
-	if err := r.repairFrom(source, OffsetRange{0, 18}); !errors.As(err, new(*NoCopyError)) {
+	producersOf(source.Log).SetHighWatermark(0)
+	if err := r.repairFrom(source, OffsetRange{From: 0, To: 18}); !errors.As(err, new(*NoCopyError)) {
 		t.Errorf("a repair with records that may not be committed: %v", err)
 	}
-	source.setHighWatermark(18)
-	noError(t, r.repairFrom(source, OffsetRange{0, 18}))
+	producersOf(source.Log).SetHighWatermark(18)
+	noError(t, r.repairFrom(source, OffsetRange{From: 0, To: 18}))
 	r.want(batches...)
-	if got, want := r.epochs.Load().Entries(), source.epochs.Load().Entries(); !slices.Equal(got, want) {
+	if got, want := filesOf(r.Log).Epochs.Load().Entries(), filesOf(source.Log).Epochs.Load().Entries(); !slices.Equal(got, want) {
 		t.Errorf("the log has the epochs %v, want %v", got, want)
 	}
 }
@@ -345,9 +347,9 @@ func TestRepairOfALogWithoutEpochsTakesCommittedRecords(t *testing.T) {
 func TestFollowerReachesAnEndThatIsGivenUp(t *testing.T) {
 	batches := plainBatches(t, 18)
 	r, follower := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches[:16]...)
-	r.zero(16, OffsetRange{16, 18})
-	r.zero(17, OffsetRange{16, 18})
-	noError(t, r.GiveUp(OffsetRange{16, 18}, nil))
+	r.zero(16, OffsetRange{From: 16, To: 18})
+	r.zero(17, OffsetRange{From: 16, To: 18})
+	noError(t, r.AcceptLoss(OffsetRange{From: 16, To: 18}, nil))
 	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
 	data, err := r.ReadLocal(16, 1000, UpToLogEnd, true)
 	noError(t, err)
@@ -365,7 +367,7 @@ func TestFollowerReachesAnEndThatIsGivenUp(t *testing.T) {
 
 func (r *repairedReplica) remove(base int64, suffixes ...string) {
 	for _, suffix := range suffixes {
-		r.fsys.disk.Remove(r.Dir() + "/" + segmentName(base, suffix))
+		r.fsys.disk.Remove(r.Dir() + "/" + segment.FileName(base, suffix))
 	}
 	r.fsys.disk.SyncNames()
 }
@@ -376,7 +378,7 @@ func (r *repairedReplica) readAndRepair(source *repairedReplica) (repairs int) {
 	for next := int64(0); next < r.LogEndOffset(); {
 		data, err := r.ReadLocal(next, 1, UpToLastStable, true)
 		if damage, ok := errors.AsType[*DamageError](err); ok && repairs < 5 {
-			noError(r.t, r.repairFrom(source, OffsetRange{damage.From, damage.To}))
+			noError(r.t, r.repairFrom(source, OffsetRange{From: damage.From, To: damage.To}))
 			repairs++
 			continue
 		}
@@ -391,9 +393,9 @@ func TestSegmentThatIsLostDuringACrashIsRepaired(t *testing.T) {
 	batches := plainBatches(t, 18)
 	source := newRepairedReplica(t, false, batches...)
 	for name, damage := range map[string]func(*repairedReplica){
-		"the first is missing": func(r *repairedReplica) { r.remove(0, segmentSuffixes...) },
+		"the first is missing": func(r *repairedReplica) { r.remove(0, segment.Suffixes...) },
 		"the second is short": func(r *repairedReplica) {
-			f, _ := r.fsys.disk.OpenFile((*r.segments.Load())[1].path(r.Dir(), logSuffix), os.O_RDWR, 0)
+			f, _ := r.fsys.disk.OpenFile(filesOf(r.Log).Segments()[1].Path(r.Dir(), segment.LogSuffix), os.O_RDWR, 0)
 			f.Truncate(int64(len(batches[5])))
 			f.Sync()
 		},
@@ -402,8 +404,8 @@ func TestSegmentThatIsLostDuringACrashIsRepaired(t *testing.T) {
 			for _, checkpointAt := range []int{3, 7, 12, 18} {
 				t.Run(fmt.Sprint(name, ", ", boot, ", checkpoint at ", checkpointAt), func(t *testing.T) {
 					r := newRepairedReplica(t, false, batches[:checkpointAt]...)
-					dir := r.location.Load().dir
-					noError(t, dir.recoveryPoints.write())
+					dir := filesOf(r.Log).DataDir
+					noError(t, dir.RecoveryPoints.Store())
 					for _, b := range batches[checkpointAt:] {
 						r.add(b)
 					}
@@ -424,9 +426,9 @@ func TestSegmentThatIsLostDuringACrashIsRepaired(t *testing.T) {
 func TestRemovedSegmentIsRestoredWhileItIsOpen(t *testing.T) {
 	batches := plainBatches(t, 8)
 	r := newRepairedReplica(t, false, batches...)
-	for _, s := range *r.segments.Load() {
-		r.remove(s.baseOffset, logSuffix)
-		noError(t, r.verifyOnDisk(s, s.baseOffset, func(*batchVerifier) error { return nil }))
+	for _, s := range filesOf(r.Log).Segments() {
+		r.remove(s.BaseOffset, segment.LogSuffix)
+		noError(t, replica.RepairTarget(r.Log).VerifyOnDisk(s, s.BaseOffset, func(*segment.Verifier) error { return nil }))
 	}
 	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
 	r.want(batches...)
@@ -437,10 +439,10 @@ func TestRepairOfACopyThatHasLearnedOfAnEpochLate(t *testing.T) {
 	all := [][]byte{keyedAt(t, 0, 0, "a", "1"), keyedAt(t, 1, 0, "b", "1"), keyedAt(t, 2, 1, "c", "1"), keyedAt(t, 3, 1, "c", "2")}
 	source := newRepairedReplica(t, true, all...)
 	r := newRepairedReplica(t, true, all[0], all[1], all[3])
-	r.zero(1, OffsetRange{1, 3})
-	noError(t, r.repairFrom(source, OffsetRange{1, 3}))
+	r.zero(1, OffsetRange{From: 1, To: 3})
+	noError(t, r.repairFrom(source, OffsetRange{From: 1, To: 3}))
 	r.want(all...)
-	if got, want := r.epochs.Load().Entries(), source.epochs.Load().Entries(); !slices.Equal(got, want) {
+	if got, want := filesOf(r.Log).Epochs.Load().Entries(), filesOf(source.Log).Epochs.Load().Entries(); !slices.Equal(got, want) {
 		t.Errorf("the epochs are %v, want %v", got, want)
 	}
 }
@@ -449,9 +451,9 @@ func TestRepairOfACopyThatHasLearnedOfAnEpochLate(t *testing.T) {
 func TestRepairOfALogWhoseEpochsBeginBehindAGap(t *testing.T) {
 	batches := [][]byte{keyedAt(t, 0, 0, "a", "v"), keyedAt(t, 1, 0, "b", "v"), keyedAt(t, 5, 0, "c", "v")}
 	source, r := newRepairedReplica(t, true, batches...), newRepairedReplica(t, true, batches...)
-	r.epochs.Load().SetEntries([]EpochEntry{{Epoch: 0, StartOffset: 5}})
+	filesOf(r.Log).Epochs.Load().SetEntries([]EpochEntry{{Epoch: 0, StartOffset: 5}})
 	r.flip(0, 65)
-	noError(t, r.repairFrom(source, OffsetRange{0, 1}))
+	noError(t, r.repairFrom(source, OffsetRange{From: 0, To: 1}))
 	r.want(batches...)
 }
 
@@ -463,8 +465,8 @@ func TestRetryOfADamagedBatchIsNotStoredTwice(t *testing.T) {
 		all = append(all, b)
 	}
 	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
-	noError(t, r.location.Load().dir.recoveryPoints.write())
-	r.zero(1, OffsetRange{1, 2})
+	noError(t, filesOf(r.Log).DataDir.RecoveryPoints.Store())
+	r.zero(1, OffsetRange{From: 1, To: 2})
 	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
 	retry := func() (AppendInfo, error) {
 		return appendAsLeader(r.Log, idempotentBatch(t, 8, 0), AppendOptions{RequestVersion: 9, LeaderEpoch: repairTestEpoch + 1})
@@ -472,7 +474,7 @@ func TestRetryOfADamagedBatchIsNotStoredTwice(t *testing.T) {
 	if info, err := retry(); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("before the repair: %+v, %v", info, err)
 	}
-	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
+	noError(t, r.repairFrom(source, OffsetRange{From: 1, To: 2}))
 	if info, err := retry(); err != nil || !info.Duplicate || info.FirstOffset != 1 {
 		t.Errorf("after the repair: %+v, %v", info, err)
 	}
@@ -492,10 +494,10 @@ func batchesOfOneProducer(t *testing.T, count int32) (all [][]byte) {
 func TestRetryFromBeforeAPartlyRepairedGapIsNotRejected(t *testing.T) {
 	all := batchesOfOneProducer(t, 6)
 	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
-	r.change(2, OffsetRange{2, 5}, func(f File, pos int64) { f.Truncate(pos) })
-	noError(t, r.location.Load().dir.recoveryPoints.write())
+	r.change(2, OffsetRange{From: 2, To: 5}, func(f File, pos int64) { f.Truncate(pos) })
+	noError(t, filesOf(r.Log).DataDir.RecoveryPoints.Store())
 	r.start(r.fsys.disk.AfterKill(), "boot-1")
-	noError(t, r.repairFrom(source, OffsetRange{3, 5}))
+	noError(t, r.repairFrom(source, OffsetRange{From: 3, To: 5}))
 	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
 	retry := func() (AppendInfo, error) {
 		return appendAsLeader(r.Log, idempotentBatch(t, 7, 1), AppendOptions{RequestVersion: 9, LeaderEpoch: repairTestEpoch + 1})
@@ -503,7 +505,7 @@ func TestRetryFromBeforeAPartlyRepairedGapIsNotRejected(t *testing.T) {
 	if info, err := retry(); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("with the damage %v: %+v, %v", r.Damage(), info, err)
 	}
-	noError(t, r.repairFrom(source, OffsetRange{2, 3}))
+	noError(t, r.repairFrom(source, OffsetRange{From: 2, To: 3}))
 	if info, err := retry(); err != nil || !info.Duplicate || info.FirstOffset != 1 {
 		t.Errorf("after the repair: %+v, %v", info, err)
 	}
@@ -513,13 +515,13 @@ func TestRetryFromBeforeAPartlyRepairedGapIsNotRejected(t *testing.T) {
 func TestOnlyTheLastRepairInASegmentReadsAllOfIt(t *testing.T) {
 	all := batchesOfOneProducer(t, 5)
 	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
-	r.manager.runningSince = time.Time{} // the damage is found after the start
+	filesOf(r.Log).RunningSince = time.Time{} // the damage is found after the start
 	for _, offset := range []int64{4, 2, 0} {
 		r.flip(offset, 70)
 	}
-	noError(t, r.clearDamage(4, 5))
+	noError(t, filesOf(r.Log).ClearDamage(4, 5))
 	for _, step := range []struct{ repaired, left int64 }{{0, 2}, {2, 4}} {
-		noError(t, r.repairFrom(source, OffsetRange{step.repaired, step.repaired + 1}))
+		noError(t, r.repairFrom(source, OffsetRange{From: step.repaired, To: step.repaired + 1}))
 		if damage := r.Damage(); len(damage) != 1 || damage[0].From != step.left {
 			t.Fatalf("after the repair of offset %d the log knows of %v", step.repaired, damage)
 		}
@@ -529,7 +531,7 @@ func TestOnlyTheLastRepairInASegmentReadsAllOfIt(t *testing.T) {
 func TestRetentionPassesADamagedSegmentWhoseFileIsRemoved(t *testing.T) {
 	r := newRepairedReplica(t, false, plainBatches(t, 8)...)
 	r.flip(7, 70)
-	r.remove(r.segments.Load().active().baseOffset, logSuffix)
+	r.remove(filesOf(r.Log).Segments().Active().BaseOffset, segment.LogSuffix)
 	if _, err := r.DeleteOldSegments(); err != nil || r.Err() != nil {
 		t.Errorf("retention: %v; the log: %v", err, r.Err())
 	}
@@ -538,21 +540,21 @@ func TestRetentionPassesADamagedSegmentWhoseFileIsRemoved(t *testing.T) {
 func TestRaisedOffsetOfTheLastBatchIsDamageAfterAPowerCut(t *testing.T) {
 	batches := plainBatches(t, 8)
 	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
-	noError(t, r.location.Load().dir.recoveryPoints.write())
+	noError(t, filesOf(r.Log).DataDir.RecoveryPoints.Store())
 	r.flip(7, 6)
-	noError(t, r.clearDamage(0, 8)) // it is not found yet
+	noError(t, filesOf(r.Log).ClearDamage(0, 8)) // it is not found yet
 	r.start(r.fsys.disk.AfterPowerCut(1), "boot-2")
 	if end := r.LogEndOffset(); end != 8 {
 		t.Fatalf("the log ends at %d", end)
 	}
-	noError(t, r.repairFrom(source, OffsetRange{7, 8}))
+	noError(t, r.repairFrom(source, OffsetRange{From: 7, To: 8}))
 	r.want(batches...)
 }
 
 func TestTransactionInAMissingSegmentStaysOpen(t *testing.T) {
 	batches := append([][]byte{transactionalBatch(t, 0, 7, 0)}, plainBatches(t, 7)[1:]...)
 	r := newRepairedReplica(t, false, batches...)
-	r.remove(0, segmentSuffixes...)
+	r.remove(0, segment.Suffixes...)
 	r.start(r.fsys.disk.AfterKill(), "boot-1")
 	if stable := r.LastStableOffset(); stable != 0 {
 		t.Errorf("the last stable offset is %d, with the damage %v", stable, r.Damage())
@@ -573,8 +575,8 @@ func TestFetchedBatchDoesNotFollowTheGapOfTruncatedDamage(t *testing.T) {
 func TestRepairTakesNoGapBehindAnIntactBatchForDamage(t *testing.T) {
 	all := [][]byte{keyedAt(t, 0, 0, "a", "1"), keyedAt(t, 3, 0, "b", "1"), keyedAt(t, 5, 0, "c", "1"), keyedAt(t, 7, 0, "d", "1")}
 	source, r := newRepairedReplica(t, true, all...), newRepairedReplica(t, true, all...)
-	r.zero(3, OffsetRange{1, 6})
-	noError(t, r.repairFrom(source, OffsetRange{1, 6}))
+	r.zero(3, OffsetRange{From: 1, To: 6})
+	noError(t, r.repairFrom(source, OffsetRange{From: 1, To: 6}))
 	r.want(all...)
 }
 
@@ -583,7 +585,7 @@ func (r *repairedReplica) addDurably(batch []byte) {
 	r.add(batch)
 	synced := make(chan error, 1)
 	r.WaitDurable(r.LogEndOffset(), func(err error) { synced <- err })
-	r.manager.RunUrgent()
+	managerOf(r.Log).RunUrgent()
 	noError(r.t, <-synced)
 }
 
@@ -597,12 +599,12 @@ func TestAbortThatTheJournalRestoresIntoAMissingSegmentIsIndexed(t *testing.T) {
 		r.addDurably(plain[5])
 		if flushes {
 			noError(t, r.Flush())
-			noError(t, r.location.Load().dir.recoveryPoints.write())
+			noError(t, filesOf(r.Log).DataDir.RecoveryPoints.Store())
 		}
-		r.manager.RunProgress()
-		r.remove(0, logSuffix)
+		managerOf(r.Log).RunProgress()
+		r.remove(0, segment.LogSuffix)
 		r.start(r.fsys.disk.AfterKill(), "boot-1")
-		if aborted, err := r.collectAborted(*r.segments.Load(), 3, 5); err != nil || len(aborted) != 1 {
+		if aborted, err := replica.RepairTarget(r.Log).Host.CollectAborted(filesOf(r.Log).Segments(), 3, 5); err != nil || len(aborted) != 1 {
 			t.Errorf("flushed: %v; the aborts are %v, with the damage %v: %v", flushes, aborted, r.Damage(), err)
 		}
 	}
@@ -613,12 +615,12 @@ func TestYoungLogDoesNotBeginWithItsFirstRecordInTheJournal(t *testing.T) {
 	batches := plainBatches(t, 7)
 	r := newRepairedReplica(t, false)
 	r.add(batches[0])
-	noError(t, r.syncBatches())
+	noError(t, diskOf(r.Log).SyncBatches())
 	for _, b := range batches[1:] {
 		r.addDurably(b)
 	}
 	r.fsys.disk.Remove(r.Dir() + "/leader-epoch-checkpoint")
-	r.remove(0, segmentSuffixes...)
+	r.remove(0, segment.Suffixes...)
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
 	if start, damage := r.LocalStartOffset(), r.Damage(); start != 0 || len(damage) != 1 || damage[0].From != 0 {
 		t.Errorf("the log begins at %d, with the damage %v", start, damage)
@@ -633,7 +635,7 @@ func TestYoungLogWithoutEpochsBeginsAtZero(t *testing.T) {
 		r.add(b)
 	}
 	r.fsys.disk.Remove(r.Dir() + "/leader-epoch-checkpoint")
-	r.remove(0, segmentSuffixes...)
+	r.remove(0, segment.Suffixes...)
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
 	if start, damage := r.LocalStartOffset(), r.Damage(); start != 0 || len(damage) != 1 {
 		t.Errorf("the log begins at %d, with the damage %v", start, damage)
@@ -664,7 +666,7 @@ func TestTruncationOfADivergedTailKeepsTheDamageBeforeIt(t *testing.T) {
 				t.Fatalf("with damage at %d the log ends at %d, and has the damage %v", damaged, end, r.Damage())
 			}
 			r.add(batches[damaged+1])
-			noError(t, r.repairFrom(source, OffsetRange{damaged, damaged + 1}))
+			noError(t, r.repairFrom(source, OffsetRange{From: damaged, To: damaged + 1}))
 			r.want(batches[:damaged+2]...)
 		}
 	}
@@ -695,7 +697,7 @@ func TestFirstSegmentThatOnlyTheJournalKnowsIsNotTakenForDeleted(t *testing.T) {
 		}
 	}
 	r.fsys.disk.Remove(r.Dir() + "/leader-epoch-checkpoint")
-	r.remove(0, segmentSuffixes...)
+	r.remove(0, segment.Suffixes...)
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
 	if start := r.LocalStartOffset(); start != 0 {
 		t.Errorf("the log begins at %d", start)
@@ -708,12 +710,12 @@ func TestRepairDoesNotJoinTransactionsAcrossAnotherLoss(t *testing.T) {
 		transactionalBatch(t, 5, 7, 1), inEpochZero(markerAt(6, 7, false))}
 	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
 	r.change(4, OffsetRange{}, func(f File, pos int64) { f.Truncate(pos) })
-	noError(t, r.clearDamage(0, 7))
-	noError(t, r.location.Load().dir.recoveryPoints.write())
+	noError(t, filesOf(r.Log).ClearDamage(0, 7))
+	noError(t, filesOf(r.Log).DataDir.RecoveryPoints.Store())
 	r.start(r.fsys.disk.AfterKill(), "boot-1")
 	r.flip(1, 70)
-	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
-	if aborted, _ := r.collectAborted(*r.segments.Load(), 0, 7); len(aborted) != 1 || aborted[0].FirstOffset != 5 {
+	noError(t, r.repairFrom(source, OffsetRange{From: 1, To: 2}))
+	if aborted, _ := replica.RepairTarget(r.Log).Host.CollectAborted(filesOf(r.Log).Segments(), 0, 7); len(aborted) != 1 || aborted[0].FirstOffset != 5 {
 		t.Errorf("the aborted transactions are %+v", aborted)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 // These tests damage a log twice, or combine damage with another fault. Each segment has five of plainBatches.
@@ -18,12 +19,12 @@ import (
 // rewrite changes a segment's file, and tells the log nothing.
 func (r *repairedReplica) rewrite(base int64, change func([]byte) []byte) {
 	r.t.Helper()
-	r.fsys.damage(r.t, r.Dir()+"/"+segmentName(base, logSuffix), change)
+	r.fsys.damage(r.t, r.Dir()+"/"+segment.FileName(base, segment.LogSuffix), change)
 }
 
 func (r *repairedReplica) restart() {
 	r.t.Helper()
-	mustClose(r.t, r.manager)
+	mustClose(r.t, managerOf(r.Log))
 	r.start(r.fsys.disk.AfterKill(), "boot-1")
 }
 
@@ -44,7 +45,7 @@ func TestRepairHidesNoLaterLossBesideItsRange(t *testing.T) {
 	source, size := newRepairedReplica(t, false, batches...), len(batches[0])
 	for name, damage := range map[string]func(*repairedReplica){
 		"short segment":   func(r *repairedReplica) { r.rewrite(5, func(b []byte) []byte { return b[:size] }) },
-		"missing segment": func(r *repairedReplica) { r.remove(5, segmentSuffixes...) },
+		"missing segment": func(r *repairedReplica) { r.remove(5, segment.Suffixes...) },
 		"short segment that ends with a raised offset": func(r *repairedReplica) {
 			r.rewrite(5, func(b []byte) []byte { b[size+7] = 7; return b[:2*size] })
 		},
@@ -52,7 +53,7 @@ func TestRepairHidesNoLaterLossBesideItsRange(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRepairedReplica(t, false, batches...)
 			r.flip(8, 70)
-			mustClose(t, r.manager)
+			mustClose(t, managerOf(r.Log))
 			damage(r)
 			r.start(r.fsys.disk.AfterKill(), "boot-1")
 			r.repairAll(source)
@@ -65,7 +66,7 @@ func TestBatchWithARaisedOffsetIsNotServedBeforeAnotherOne(t *testing.T) {
 	batches := plainBatches(t, 18)
 	for _, second := range []uint64{3, 1 << 16} {
 		r := newRepairedReplica(t, false, batches...)
-		mustClose(t, r.manager)
+		mustClose(t, managerOf(r.Log))
 		r.rewrite(0, func(b []byte) []byte {
 			binary.BigEndian.PutUint64(b, 1)
 			binary.BigEndian.PutUint64(b[len(batches[0]):], second)
@@ -87,7 +88,7 @@ func TestTwoWrongBaseOffsetsAreRepaired(t *testing.T) {
 			first, second := byte(offsets/6), byte(offsets%6)
 			t.Run(fmt.Sprintf("%d is %d, %d is %d", at[0], first, at[1], second), func(t *testing.T) {
 				r := newRepairedReplica(t, false, batches...)
-				mustClose(t, r.manager)
+				mustClose(t, managerOf(r.Log))
 				r.rewrite(0, func(b []byte) []byte {
 					b[at[0]*size+7], b[at[1]*size+7] = first, second
 					return b
@@ -116,11 +117,11 @@ func TestFollowerServesTheGapsOfAFormerlyCompactedLog(t *testing.T) {
 func TestShortSegmentIsFoundIfTheCheckpointIsOlderThanTheRoll(t *testing.T) {
 	batches := plainBatches(t, 7)
 	r := newRepairedReplica(t, false, batches[:5]...)
-	noError(t, r.location.Load().dir.recoveryPoints.write())
+	noError(t, filesOf(r.Log).DataDir.RecoveryPoints.Store())
 	r.add(batches[5])
 	r.add(batches[6])
 	noError(t, r.Flush())
-	r.remove(0, indexSuffix)
+	r.remove(0, segment.IndexSuffix)
 	r.rewrite(0, func(b []byte) []byte { return b[:len(batches[0])] })
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
 	r.repairAll(newRepairedReplica(t, false, batches...))
@@ -130,9 +131,9 @@ func TestShortSegmentIsFoundIfTheCheckpointIsOlderThanTheRoll(t *testing.T) {
 func TestMissingSegmentIsFoundAfterAStartThatCouldNotLoadTheLog(t *testing.T) {
 	batches := plainBatches(t, 18)
 	r := newRepairedReplica(t, false, batches...)
-	mustClose(t, r.manager)
-	r.remove(5, segmentSuffixes...)
-	disk, obstacle := r.fsys.disk.AfterKill(), r.Dir()+"/"+segmentName(15, txnIndexSuffix)
+	mustClose(t, managerOf(r.Log))
+	r.remove(5, segment.Suffixes...)
+	disk, obstacle := r.fsys.disk.AfterKill(), r.Dir()+"/"+segment.FileName(15, segment.TxnIndexSuffix)
 	noError(t, disk.MkdirAll(obstacle, os.ModePerm))
 	m := testManager(t, "/data", func(o *ManagerOptions) { o.FS, o.BootID, o.Config = faultyOn(disk), "boot-1", r.cfg })
 	if len(m.Broken()) != 1 {
@@ -161,10 +162,10 @@ func TestRemovedActiveSegmentKeepsItsLogInService(t *testing.T) {
 			r := newRepairedReplica(t, false, batches[:16]...)
 			r.add(batches[16])
 			r.add(batches[17])
-			r.mu.Lock()
-			noError(t, r.closeSegmentLocked(r.segments.Load().active()))
-			r.mu.Unlock()
-			r.remove(15, logSuffix)
+			filesOf(r.Log).Mu.Lock()
+			noError(t, filesOf(r.Log).CloseSegmentLocked(filesOf(r.Log).Segments().Active()))
+			filesOf(r.Log).Mu.Unlock()
+			r.remove(15, segment.LogSuffix)
 			use(r)
 			r.repairAll(newRepairedReplica(t, false, batches...))
 			r.want(batches...)
@@ -180,7 +181,7 @@ func TestRetryOfABatchInAShortSegmentIsRecognizedAfterTheRepair(t *testing.T) {
 		all = append(all, b)
 	}
 	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
-	noError(t, r.location.Load().dir.recoveryPoints.write())
+	noError(t, filesOf(r.Log).DataDir.RecoveryPoints.Store())
 	r.rewrite(0, func(b []byte) []byte { return b[:3*len(all[0])] })
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
 	retry := func() (AppendInfo, error) {
@@ -198,9 +199,9 @@ func TestRetryOfABatchInAShortSegmentIsRecognizedAfterTheRepair(t *testing.T) {
 func TestBackgroundCheckLeavesDamageToTheRepairThatIsUnderWay(t *testing.T) {
 	batches := plainBatches(t, 8)
 	source, r := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
-	r.change(2, OffsetRange{2, 3}, func(File, int64) {}) // as after the repair's write
-	noError(t, r.Repair(OffsetRange{2, 3}, func(wanted OffsetRange) (Copy, error) {
-		r.manager.recheckDamage()
+	r.change(2, OffsetRange{From: 2, To: 3}, func(File, int64) {}) // as after the repair's write
+	noError(t, r.Repair(OffsetRange{From: 2, To: 3}, func(wanted OffsetRange) (Copy, error) {
+		managerOf(r.Log).recheckDamage()
 		if len(r.Damage()) == 0 {
 			t.Error("readers are let in before the repair has corrected the transaction indexes")
 		}
@@ -221,7 +222,7 @@ func TestNegativeEpochIsDamageIfTheEpochsAreTakenFromTheBatches(t *testing.T) {
 func TestZerosThatEndInAHeaderMoveNoBatchOfACompactedLog(t *testing.T) {
 	batches := plainBatches(t, 8)
 	r := newRepairedReplica(t, true, batches...)
-	mustClose(t, r.manager)
+	mustClose(t, managerOf(r.Log))
 	r.rewrite(0, func(b []byte) []byte { clear(b[:4*len(batches[0])+8]); return b })
 	r.start(r.fsys.disk.AfterKill(), "boot-1")
 	if data, err := r.ReadLocal(0, 1, UpToLogEnd, true); !errors.Is(err, ErrDamaged) {
@@ -233,7 +234,7 @@ func TestPowerCutDoesNotTurnKnownDamageIntoATornTail(t *testing.T) {
 	r := newRepairedReplica(t, false, plainBatches(t, 8)...) // synced, but no checkpoint says so
 	r.flip(2, 70)
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
-	if end, holes := r.LogEndOffset(), holesOf(r.Log); end != 8 || !slices.Equal(holes, []OffsetRange{{2, 3}}) {
+	if end, holes := r.LogEndOffset(), holesOf(r.Log); end != 8 || !slices.Equal(holes, []OffsetRange{{From: 2, To: 3}}) {
 		t.Errorf("the log ends at %d, and has the holes %v", end, holes)
 	}
 }
@@ -246,11 +247,11 @@ func TestReadersDoNotWaitForTheReplayAfterAFlippedEpoch(t *testing.T) {
 		all = append(all, b)
 	}
 	source, r := newRepairedReplica(t, false, all...), newRepairedReplica(t, false, all...)
-	r.manager.runningSince = time.Time{}
+	filesOf(r.Log).RunningSince = time.Time{}
 	r.flip(1, 15)
 	isServedDuringReplay := false
 	r.fsys.onRead = func() { isServedDuringReplay = isServedDuringReplay || len(r.Damage()) == 0 }
-	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
+	noError(t, r.repairFrom(source, OffsetRange{From: 1, To: 2}))
 	if !isServedDuringReplay {
 		t.Error("the offsets have counted as damaged until the last read of the repair")
 	}
@@ -265,10 +266,10 @@ func TestRepairOverrulesAnEpochThatAStartHasTakenFromADamagedHeader(t *testing.T
 	r.rewrite(0, func(b []byte) []byte { b[2*len(batches[0])+15] = 2; return b })
 	noError(t, r.fsys.disk.Remove(r.Dir()+"/"+checkpoint.LeaderEpochsName))
 	r.start(r.fsys.disk.AfterKill(), "boot-2")
-	r.zero(2, OffsetRange{2, 3})
+	r.zero(2, OffsetRange{From: 2, To: 3})
 	r.repairAll(source)
 	r.want(batches...)
-	if got, want := r.epochs.Load().Entries(), source.epochs.Load().Entries(); !slices.Equal(got, want) {
+	if got, want := filesOf(r.Log).Epochs.Load().Entries(), filesOf(source.Log).Epochs.Load().Entries(); !slices.Equal(got, want) {
 		t.Errorf("the epochs are %v, want %v", got, want)
 	}
 }
@@ -276,8 +277,8 @@ func TestRepairOverrulesAnEpochThatAStartHasTakenFromADamagedHeader(t *testing.T
 func TestGapThatCoversAPartOfTheDamageIsNoRepair(t *testing.T) {
 	batches := plainBatches(t, 8)
 	source, r := newRepairedReplica(t, true, batches[4:]...), newRepairedReplica(t, true, batches...)
-	r.change(0, OffsetRange{0, 5}, func(f File, _ int64) { f.WriteAt(make([]byte, 5*len(batches[0])), 0) })
-	if err := r.repairFrom(source, OffsetRange{0, 3}); !errors.As(err, new(*NoCopyError)) {
+	r.change(0, OffsetRange{From: 0, To: 5}, func(f File, _ int64) { f.WriteAt(make([]byte, 5*len(batches[0])), 0) })
+	if err := r.repairFrom(source, OffsetRange{From: 0, To: 3}); !errors.As(err, new(*NoCopyError)) {
 		t.Errorf("%v, and the damage is %v", err, holesOf(r.Log))
 	}
 }
@@ -285,7 +286,7 @@ func TestGapThatCoversAPartOfTheDamageIsNoRepair(t *testing.T) {
 func TestTruncationNeedsNoIndexFiles(t *testing.T) {
 	batches := plainBatches(t, 5)
 	r := newRepairedReplica(t, false, batches...)
-	r.remove(0, indexSuffix, timeIndexSuffix)
+	r.remove(0, segment.IndexSuffix, segment.TimeIndexSuffix)
 	_, err := r.TruncateTo(3, repairTestEpoch)
 	noError(t, err)
 	r.add(batches[3])
@@ -299,20 +300,20 @@ func TestTruncationNeedsNoIndexFiles(t *testing.T) {
 func TestRestOfAPartlyRepairedLossIsFoundWithoutTheListOfDamage(t *testing.T) {
 	batches := plainBatches(t, 18)
 	source := newRepairedReplica(t, false, batches...)
-	for _, repaired := range []OffsetRange{{6, 8}, {7, 10}} {
+	for _, repaired := range []OffsetRange{{From: 6, To: 8}, {From: 7, To: 10}} {
 		for _, lose := range []func(*repairedReplica){
-			func(r *repairedReplica) { r.remove(5, segmentSuffixes...) },
+			func(r *repairedReplica) { r.remove(5, segment.Suffixes...) },
 			func(r *repairedReplica) { r.rewrite(5, func([]byte) []byte { return nil }) },
 		} {
 			r := newRepairedReplica(t, false, batches...)
-			mustClose(t, r.manager)
+			mustClose(t, managerOf(r.Log))
 			lose(r)
 			r.start(r.fsys.disk.AfterKill(), "boot-1")
 			if _, err := r.ReadLocal(5, 1, UpToLogEnd, true); !errors.Is(err, ErrDamaged) {
 				t.Fatal(err)
 			}
 			noError(t, r.repairFrom(source, repaired))
-			mustClose(t, r.manager)
+			mustClose(t, managerOf(r.Log))
 			noError(t, r.fsys.disk.Remove(r.Dir()+"/damaged-offsets"))
 			r.start(r.fsys.disk.AfterKill(), "boot-1")
 			r.repairAll(source)
@@ -323,15 +324,15 @@ func TestRestOfAPartlyRepairedLossIsFoundWithoutTheListOfDamage(t *testing.T) {
 
 func TestEmptiedSegmentOfACompactedLogIsFoundAgainWithoutTheListOfDamage(t *testing.T) {
 	r := newRepairedReplica(t, true, plainBatches(t, 18)...)
-	r.allowGapsBelow(15)
-	mustClose(t, r.manager)
+	filesOf(r.Log).AllowGapsBelow(15)
+	mustClose(t, managerOf(r.Log))
 	r.rewrite(5, func([]byte) []byte { return nil })
 	r.start(r.fsys.disk.AfterKill(), "boot-1")
-	mustClose(t, r.manager)
-	noError(t, r.fsys.disk.Remove(r.Dir()+"/"+damageFileName))
-	r.remove(5, indexSuffix, timeIndexSuffix)
+	mustClose(t, managerOf(r.Log))
+	noError(t, r.fsys.disk.Remove(r.Dir()+"/"+segment.DamageFileName))
+	r.remove(5, segment.IndexSuffix, segment.TimeIndexSuffix)
 	r.start(r.fsys.disk.AfterKill(), "boot-1")
-	if holes := holesOf(r.Log); !slices.Equal(holes, []OffsetRange{{5, 10}}) {
+	if holes := holesOf(r.Log); !slices.Equal(holes, []OffsetRange{{From: 5, To: 10}}) {
 		t.Errorf("the holes are %v", holes)
 	}
 }
@@ -340,11 +341,11 @@ func TestEmptiedSegmentOfACompactedLogIsFoundAgainWithoutTheListOfDamage(t *test
 func TestStartOnAFullDiskDoesNotTurnAKillIntoAPowerCut(t *testing.T) {
 	batches := plainBatches(t, 18)
 	r := newRepairedReplica(t, false, batches[:2]...)
-	noError(t, r.location.Load().dir.recoveryPoints.write())
+	noError(t, filesOf(r.Log).DataDir.RecoveryPoints.Store())
 	for _, b := range batches[2:] {
 		r.add(b)
 	}
-	noError(t, r.location.Load().dir.progress.rewrite([]*Log{r.Log}))
+	noError(t, diskOf(r.Log).Dir.RestartProgress())
 
 	full := faultyOn(r.fsys.disk.AfterKill())
 	full.failAfter(1, 0, syscall.ENOSPC)

@@ -29,10 +29,10 @@ func TestProducerOutlivesItsSegmentsAndAPowerCut(t *testing.T) {
 				for l.SegmentCount() < tt.segments {
 					appendNumbersUpTo(t, l, l.LogEndOffset()+1)
 				}
-				noError(t, l.syncSegment((*l.segments.Load())[0]))
-				base := (*l.segments.Load())[1].baseOffset
+				noError(t, filesOf(l).SyncSegment(filesOf(l).Segments()[0]))
+				base := filesOf(l).Segments()[1].BaseOffset
 				if tt.lostSnapshot {
-					noError(t, l.producers.RemoveSnapshot(base))
+					noError(t, producersOf(l).Live.RemoveSnapshot(base))
 				}
 				noError(t, errorOf(l.DeleteRecordsTo(base)))
 				fsys.dieAfter(n)
@@ -62,7 +62,7 @@ func TestLogStartIsCheckpointedUntilItsSegmentsAreGoneForGood(t *testing.T) {
 	fsys.Faulty = crashfs.WithFaults(fsys.disk, func(op crashfs.Op) error {
 		if isDeleting && !isSynced && op.Kind == crashfs.SyncDir && op.Path == l.Dir() {
 			isSynced = true
-			if _, needed := logStartOf(l); !needed {
+			if filesOf(l).StartEntry() == 0 {
 				t.Error("the checkpoint drops the entry before the deletion of the segment is synced")
 			}
 		}
@@ -74,7 +74,7 @@ func TestLogStartIsCheckpointedUntilItsSegmentsAreGoneForGood(t *testing.T) {
 		appendNumbersUpTo(t, l, l.LogEndOffset()+1)
 	}
 	noError(t, l.Flush())
-	noError(t, errorOf(l.DeleteRecordsTo((*l.segments.Load())[1].baseOffset)))
+	noError(t, errorOf(l.DeleteRecordsTo(filesOf(l).Segments()[1].BaseOffset)))
 	isDeleting = true
 	if n, err := l.DeleteOldSegments(); n != 1 || err != nil || !isSynced {
 		t.Errorf("%d segments are deleted, synced: %v, error: %v", n, isSynced, err)

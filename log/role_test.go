@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -171,9 +172,9 @@ func TestFollowerFindsWhereItsLogParts(t *testing.T) {
 	} {
 		follower, leader := testLog(t, testManager(t, t.TempDir(), nil), nil), cacheOf(t, tt.leader...)
 		cache := cacheOf(t, tt.follower...)
-		follower.epochs.Store(cache)
-		follower.logEndOffset.Store(tt.followerEnd)
-		follower.highWatermark.Store(4)
+		filesOf(follower).Epochs.Store(cache)
+		private[atomic.Int64](filesOf(follower), "logEndOffset").Store(tt.followerEnd)
+		filesOf(follower).StoreHighWatermark(4)
 		for step := 0; ; step++ {
 			epoch, end := leader.EndOffsetFor(cache.LatestEpoch(), tt.leaderEnd)
 			if (epoch == cache.LatestEpoch() && end >= follower.LogEndOffset()) || step == 10 {
@@ -181,7 +182,7 @@ func TestFollowerFindsWhereItsLogParts(t *testing.T) {
 			}
 			to := follower.DivergingOffset(epoch, end)
 			cache.TruncateFromEnd(to)
-			follower.logEndOffset.Store(to)
+			private[atomic.Int64](filesOf(follower), "logEndOffset").Store(to)
 			if end < 0 {
 				break
 			}

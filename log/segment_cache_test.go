@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 func TestOpenSegmentLimit(t *testing.T) {
@@ -19,7 +20,7 @@ func TestOpenSegmentLimit(t *testing.T) {
 		{descriptors: 1024, containerMiB: 256, want: 512},
 		{descriptors: 1, containerMiB: 256, want: 1},
 	} {
-		if got := openSegmentLimit(c.descriptors, c.containerMiB<<20/10*9); got != c.want {
+		if got := segment.OpenLimit(c.descriptors, c.containerMiB<<20/10*9); got != c.want {
 			t.Errorf("%d descriptors and %d MiB allow %d segments, want %d", c.descriptors, c.containerMiB, got, c.want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -80,7 +81,7 @@ func TestTooManySegmentsStopOnlySmallRolls(t *testing.T) {
 			if l.SegmentCount() != limit || l.LogEndOffset() != 3*limit {
 				t.Fatalf("%d segments up to offset %d", l.SegmentCount(), l.LogEndOffset())
 			}
-			l.SetConfig(configWith(func(c *Config) { c.SegmentSize = minCrowdedSegmentSize }))
+			l.SetConfig(configWith(func(c *Config) { c.SegmentSize = replica.MinCrowdedSegmentSize }))
 			for range 3 {
 				mustAppend(t, l, testBatch(t, 1, 600_000, 1))
 			}
@@ -103,7 +104,7 @@ func TestLogWithTooManySegmentsRollsAtOneMiB(t *testing.T) {
 	for i := int64(0); i < 100 && l.SegmentCount() == limit; i++ {
 		mustAppend(t, l, testBatch(t, 1, 10, 2000+10*i))
 	}
-	size, batchSize := (*l.segments.Load())[limit-1].size.Load(), int64(len(testBatch(t, 1, 10, 0)))
+	size, batchSize := filesOf(l).Segments()[limit-1].Size.Load(), int64(len(testBatch(t, 1, 10, 0)))
 	if l.SegmentCount() != limit+1 || size < 1<<20 || size >= 1<<20+batchSize {
 		t.Errorf("the log has %d segments, and the large one has %d bytes", l.SegmentCount(), size)
 	}

@@ -7,8 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
-	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 // compactedDir is a data directory whose log has one record in each segment, and has been compacted.
@@ -35,7 +34,7 @@ func (d *compactedDir) write(keys ...string) {
 	for _, key := range keys {
 		mustAppend(d.t, d.l, keyedAt(d.t, 0, 0, key, "v"))
 	}
-	d.l.highWatermark.Store(d.l.LogEndOffset())
+	filesOf(d.l).StoreHighWatermark(d.l.LogEndOffset())
 }
 
 func (d *compactedDir) stop(stop stopKind) {
@@ -64,7 +63,7 @@ func (d *compactedDir) remove(matches func(name string) bool) {
 
 func (d *compactedDir) removeSegment(base int64) {
 	d.remove(func(name string) bool {
-		return strings.HasPrefix(name, segmentName(base, ".")) && !strings.HasSuffix(name, deletedSuffix)
+		return strings.HasPrefix(name, segment.FileName(base, ".")) && !strings.HasSuffix(name, segment.DeletedSuffix)
 	})
 }
 
@@ -81,11 +80,11 @@ func TestStartNoticesLostSegmentOfCompactedLog(t *testing.T) {
 				if !l.IsShort() {
 					t.Error("the log does not count as short")
 				}
-				want := []OffsetRange{{lost, lost + 1}}
+				want := []OffsetRange{{From: lost, To: lost + 1}}
 				if !slices.Equal(holesOf(l), want) {
 					t.Fatalf("the holes are %v, want %v", holesOf(l), want)
 				}
-				kill(l.manager)
+				kill(managerOf(l))
 				if holes := holesOf(d.restart()); !slices.Equal(holes, want) {
 					t.Errorf("after another start the holes are %v, want %v", holes, want)
 				}
@@ -98,15 +97,15 @@ func TestIdleCleanerListsTheSegmentsOfItsLastPass(t *testing.T) {
 	d := newCompactedDir(t, "a", "b", "c")
 	d.write("d", "e", "f")
 	ctx, stop := context.WithCancel(t.Context())
-	onIdle := d.m.cleaner.opts.OnIdle
-	d.m.cleaner.opts.OnIdle = func() {
+	onIdle := private[CleanerOptions](d.m.Cleaner(), "opts").OnIdle
+	private[CleanerOptions](d.m.Cleaner(), "opts").OnIdle = func() {
 		onIdle()
 		stop()
 	}
-	d.m.cleaner.Run(ctx)
+	d.m.Cleaner().Run(ctx)
 	kill(d.m)
 	d.removeSegment(3)
-	if holes := holesOf(d.restart()); !slices.Equal(holes, []OffsetRange{{3, 4}}) {
+	if holes := holesOf(d.restart()); !slices.Equal(holes, []OffsetRange{{From: 3, To: 4}}) {
 		t.Errorf("the holes are %v", holes)
 	}
 }
@@ -120,11 +119,11 @@ func TestRemovedSegmentIsNoLoss(t *testing.T) {
 			d.write("b", "c", "g", "h", "i", "j")
 			d.l.SetConfig(&larger)
 			noError(d.t, d.m.RunCompaction(d.t.Context()))
-			if d.l.segments.Load().hasBase(2) {
+			if filesOf(d.l).Segments().HasBase(2) {
 				d.t.Fatal("compaction has kept the segment")
 			}
 			kill(d.m)
-			d.remove(func(name string) bool { return strings.HasSuffix(name, deletedSuffix) })
+			d.remove(func(name string) bool { return strings.HasSuffix(name, segment.DeletedSuffix) })
 		},
 		"retention": func(d *compactedDir) {
 			d.m.RunCheckpoint()
@@ -133,12 +132,12 @@ func TestRemovedSegmentIsNoLoss(t *testing.T) {
 			_, err = d.l.DeleteOldSegments()
 			noError(d.t, err)
 			kill(d.m)
-			d.remove(func(name string) bool { return strings.HasSuffix(name, deletedSuffix) })
+			d.remove(func(name string) bool { return strings.HasSuffix(name, segment.DeletedSuffix) })
 		},
 		"Apache Kafka is killed in its first pass": func(d *compactedDir) {
 			d.stop(killStop)
 			d.removeSegment(2)
-			noError(d.t, d.fsys.Rename("/d/t-0/"+segmentName(1, logSuffix+replacedSuffix), "/d/t-0/"+segmentName(2, logSuffix+deletedSuffix)))
+			noError(d.t, d.fsys.Rename("/d/t-0/"+segment.FileName(1, segment.LogSuffix+segment.ReplacedSuffix), "/d/t-0/"+segment.FileName(2, segment.LogSuffix+segment.DeletedSuffix)))
 		},
 		"Apache Kafka is killed after its first pass": func(d *compactedDir) {
 			d.stop(killStop)
@@ -153,25 +152,5 @@ func TestRemovedSegmentIsNoLoss(t *testing.T) {
 				t.Errorf("short: %v, holes: %v", l.IsShort(), holesOf(l))
 			}
 		})
-	}
-}
-
-func TestInventoryOfManySegments(t *testing.T) {
-	l := &Log{partition: testPartition}
-	var segments segmentList
-	var want []int64
-	for i := range int64(1000) {
-		s := newSegment(i*1_000_000, 0)
-		s.size.Store(1)
-		segments, want = append(segments, s), append(want, s.baseOffset)
-	}
-	l.segments.Store(&segments)
-	l.denseFrom.Store(want[999])
-	own, size := map[protocol.TopicPartition]int64{}, 0
-	for _, e := range l.appendInventory([]checkpoint.PartitionOffset{}, want[900]) {
-		own[e.Partition], size = e.Offset, size+len(e.Partition.Topic)
-	}
-	if got := slices.Sorted(slices.Values(parseInventories(own)[testPartition])); !slices.Equal(got, want[:900]) || size > 6*900 {
-		t.Errorf("%d bytes list the segments %v", size, got)
 	}
 }

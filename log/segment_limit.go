@@ -5,19 +5,18 @@ import (
 	"math"
 
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
 )
 
 // Each segment takes memory and inodes, and the settings of a topic can make every batch a segment of its own. So the number of
 // segments in all logs together is limited. Beyond the limit, the logs with the most segments are called crowded. A crowded log
-// does not roll a segment that is smaller than minCrowdedSegmentSize, whatever segment.ms, segment.bytes and segment.index.bytes
+// does not roll a segment that is smaller than replica.MinCrowdedSegmentSize, whatever segment.ms, segment.bytes and segment.index.bytes
 // say. The limit never rejects or deletes a record. A log follows its settings again when retention or compaction has removed
 // enough segments.
 
 const (
 	// segmentMemory is the memory that a segment takes while it is not open, with its entries in lists.
 	segmentMemory = 256
-	// minCrowdedSegmentSize is the size below which a log with too many segments does not roll.
-	minCrowdedSegmentSize = 1 << 20
 	// minSegmentsPerLog is how many segments a log may always have, so that its retention and compaction go on.
 	minSegmentsPerLog = 8
 )
@@ -28,7 +27,7 @@ func (m *Manager) RunSegmentLimit() {
 	memory := m.opts.Memory.Account(mempool.Segments)
 	maxSegments := cmp.Or(m.opts.MaxSegments, int(memory.Limit()/segmentMemory))
 	defer func() { memory.Set(int64(m.segmentCount) * segmentMemory) }()
-	m.segmentCount += int(m.rolls.Swap(0))
+	m.segmentCount += int(m.node.Rolls.Swap(0))
 	// segmentCount is an estimate: it includes the new segments, but not the deletions. That is enough far below the limit. Near the limit,
 	// count exactly, because the health check reports an incident based on this number.
 	if m.hasCountedSegments && m.segmentCount < maxSegments/4*3 {
@@ -46,18 +45,12 @@ func (m *Manager) RunSegmentLimit() {
 		}
 	}
 	if m.segmentCount < maxSegments {
-		m.segmentsPerLog.Store(0)
+		m.node.SegmentsPerLog.Store(0)
 		return
 	}
-	most := max(min(maxMinFairCap(counts, maxSegments-1), math.MaxInt32), minSegmentsPerLog)
-	if before := m.segmentsPerLog.Swap(int32(most)); before == 0 {
+	most := max(min(replay.MaxMinFairCap(counts, maxSegments-1), math.MaxInt32), minSegmentsPerLog)
+	if before := m.node.SegmentsPerLog.Swap(int32(most)); before == 0 {
 		m.opts.Logger.Warn("too many segments, the partitions with the most roll none below 1 MiB", "limit", maxSegments,
-			"partition", logs[largest].partition, "segments", counts[largest])
+			"partition", logs[largest].Partition(), "segments", counts[largest])
 	}
-}
-
-// isCrowded reports whether the broker has too many segments, and this log has reached its share of them.
-func (l *Log) isCrowded() bool {
-	most := l.manager.segmentsPerLog.Load()
-	return most > 0 && l.SegmentCount() >= int(most)
 }

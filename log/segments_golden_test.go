@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,8 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/logtest"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -103,7 +106,7 @@ func (r *segmentsReplay) do(what string, args []string) string {
 	case "now":
 		r.clock.now = time.UnixMilli(r.number(args[0]))
 	case "watermark":
-		r.log.setHighWatermark(r.number(args[0]))
+		producersOf(r.log).SetHighWatermark(r.number(args[0]))
 		r.behind = false
 	case "truncate":
 		r.setRole(false, r.log.LeaderEpoch())
@@ -115,10 +118,10 @@ func (r *segmentsReplay) do(what string, args []string) string {
 		r.behind = r.behind || ok
 		// After a truncation into a batch Apache names the next segment after the log end offset. We name it after the
 		// end of the last batch, see gaps.go.
-		if r.log.missing != 0 {
-			r.log.allowGapsBelow(r.log.LogEndOffset())
+		if filesOf(r.log).Missing != 0 {
+			filesOf(r.log).AllowGapsBelow(r.log.LogEndOffset())
 		}
-		r.log.missing = 0
+		filesOf(r.log).Missing = 0
 		return fmt.Sprint(ok)
 	case "retain":
 		n, err := r.log.DeleteOldSegments()
@@ -135,9 +138,9 @@ func (r *segmentsReplay) do(what string, args []string) string {
 		}
 		return fmt.Sprintf("%d %d %d", found.Timestamp, found.Offset, found.LeaderEpoch)
 	case "epoch":
-		r.log.mu.Lock()
-		err := r.log.noteEpochLocked(int32(r.number(args[0])), r.number(args[1]))
-		r.log.mu.Unlock()
+		filesOf(r.log).Mu.Lock()
+		err := filesOf(r.log).AssignEpochLocked(int32(r.number(args[0])), r.number(args[1]))
+		filesOf(r.log).Mu.Unlock()
 		r.must(err)
 	case "epochend":
 		epoch, end := r.log.EndOffsetForEpoch(int32(r.number(args[0])))
@@ -146,7 +149,7 @@ func (r *segmentsReplay) do(what string, args []string) string {
 		}
 		return fmt.Sprintf("%d %d", epoch, end)
 	case "follow":
-		r.setRole(false, noLeaderEpoch)
+		r.setRole(false, replica.NoLeaderEpoch)
 		info, err := r.log.AppendAsFollower(r.bytes(args[0]), r.log.LeaderEpoch())
 		r.must(err)
 		return fmt.Sprintf("%d %d", info.FirstOffset, info.LastOffset)
@@ -195,8 +198,8 @@ func (r *segmentsReplay) configure(key, value string) {
 
 // setRole only sets the role of the log. The trace records the leader epochs itself.
 func (r *segmentsReplay) setRole(leading bool, epoch int32) {
-	r.log.leading.Store(leading)
-	r.log.leaderEpoch.Store(epoch)
+	private[atomic.Bool](r.log, "leading").Store(leading)
+	private[atomic.Int32](r.log, "leaderEpoch").Store(epoch)
 }
 
 func (r *segmentsReplay) lead(coordinator bool, epoch int32, records []byte) string {
@@ -242,7 +245,7 @@ func (r *segmentsReplay) close(name string, start, end int64) {
 		case err != nil && len(theirs) > 0 && f.Name() != checkpoint.LeaderEpochsName:
 			r.t.Errorf("line %d: %s: %v", r.line, f.Name(), err)
 		case f.Name() == PartitionMetadataName, bytes.Equal(ours, theirs):
-		case strings.HasSuffix(f.Name(), timeIndexSuffix) && len(theirs) == 0 && len(ours) == index.TimeEntrySize:
+		case strings.HasSuffix(f.Name(), segment.TimeIndexSuffix) && len(theirs) == 0 && len(ours) == index.TimeEntrySize:
 			// Apache forgets the largest timestamp of a segment that is truncated first
 			// thing after a start, and closes it without one.
 		case strings.HasSuffix(f.Name(), producer.SnapshotSuffix):
@@ -254,7 +257,7 @@ func (r *segmentsReplay) close(name string, start, end int64) {
 	ours, err := os.ReadDir(filepath.Join(r.dir, "t-0"))
 	r.must(err)
 	for _, f := range ours {
-		if !want[f.Name()] && !strings.HasSuffix(f.Name(), deletedSuffix) && !r.straySnapshot(f.Name()) {
+		if !want[f.Name()] && !strings.HasSuffix(f.Name(), segment.DeletedSuffix) && !r.straySnapshot(f.Name()) {
 			r.t.Errorf("line %d: Apache has no %s", r.line, f.Name())
 		}
 	}
@@ -268,8 +271,8 @@ func (r *segmentsReplay) close(name string, start, end int64) {
 // forgetDeletedProducers removes the snapshot of the first segment, as Apache does at a start and at a truncation. Apache
 // then accepts any sequence from the producers of deleted segments, and the traces have such batches.
 func (r *segmentsReplay) forgetDeletedProducers() {
-	if p := r.log.producers; p != nil {
-		r.must(p.RemoveSnapshot((*r.log.segments.Load())[0].baseOffset))
+	if p := producersOf(r.log).Live; p != nil {
+		r.must(p.RemoveSnapshot(filesOf(r.log).Segments()[0].BaseOffset))
 	}
 }
 
@@ -277,9 +280,9 @@ func (r *segmentsReplay) forgetDeletedProducers() {
 // truncations, until a start removes them.
 func (r *segmentsReplay) straySnapshot(name string) bool {
 	offset, ok := producer.ParseSnapshotName(name)
-	segments := *r.log.segments.Load()
-	at := segments.floor(offset)
-	return ok && offset != r.log.LogEndOffset() && (at < 0 || segments[at].baseOffset != offset)
+	segments := filesOf(r.log).Segments()
+	at := segments.Floor(offset)
+	return ok && offset != r.log.LogEndOffset() && (at < 0 || segments[at].BaseOffset != offset)
 }
 
 func clip(b []byte) []byte { return b[:min(len(b), 200)] }

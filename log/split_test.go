@@ -4,11 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
@@ -43,29 +43,29 @@ func wideLog(t *testing.T, indexed bool, change func(segment []byte)) *faultyFS 
 	}
 	appendAt(t, l, 5*farOffset, 1)
 	mustClose(t, m)
-	mergeSegments(t, fsys, *l.segments.Load(), indexed, change)
+	mergeSegments(t, fsys, filesOf(l).Segments(), indexed, change)
 	return fsys
 }
 
 // mergeSegments puts the batches of all segments but the last into the first one.
-func mergeSegments(t *testing.T, fsys *faultyFS, segments segmentList, indexed bool, change func(segment []byte)) {
+func mergeSegments(t *testing.T, fsys *faultyFS, segments segment.List, indexed bool, change func(segment []byte)) {
 	t.Helper()
 	var err error
 	const dir = "/d/t-0"
-	for _, suffix := range []string{logSuffix, txnIndexSuffix, indexSuffix, timeIndexSuffix} {
+	for _, suffix := range []string{segment.LogSuffix, segment.TxnIndexSuffix, segment.IndexSuffix, segment.TimeIndexSuffix} {
 		var merged []byte
 		for i, s := range segments[:len(segments)-1] {
-			b, _ := vfs.ReadFile(fsys, s.path(dir, suffix), 1<<20)
-			if i == 0 || suffix == logSuffix || suffix == txnIndexSuffix {
+			b, _ := vfs.ReadFile(fsys, s.Path(dir, suffix), 1<<20)
+			if i == 0 || suffix == segment.LogSuffix || suffix == segment.TxnIndexSuffix {
 				merged = append(merged, b...)
 			}
-			err = errors.Join(err, removeIfExists(fsys, s.path(dir, suffix)))
+			err = errors.Join(err, vfs.RemoveIfExists(fsys, s.Path(dir, suffix)))
 		}
-		if suffix == logSuffix && change != nil {
+		if suffix == segment.LogSuffix && change != nil {
 			change(merged)
 		}
-		if suffix == logSuffix || indexed {
-			err = errors.Join(err, vfs.WriteFile(fsys, segments[0].path(dir, suffix), merged, true))
+		if suffix == segment.LogSuffix || indexed {
+			err = errors.Join(err, vfs.WriteFile(fsys, segments[0].Path(dir, suffix), merged, true))
 		}
 	}
 	if err = errors.Join(err, fsys.SyncDir(dir)); err != nil {
@@ -124,7 +124,7 @@ func TestWideSegmentWithSmallGapsIsSplitDespiteCrashes(t *testing.T) {
 		appendAt(t, l, offset, 1)
 	}
 	mustClose(t, m)
-	mergeSegments(t, fsys, *l.segments.Load(), true, nil)
+	mergeSegments(t, fsys, filesOf(l).Segments(), true, nil)
 	interruptSplit(t, fsys, func(label string, l *Log) {
 		if got := baseOffsets(t, l); !slices.Equal(got, offsets) || l.SegmentCount() != 3 {
 			t.Fatalf("%s: %d segments with batches at %v", label, l.SegmentCount(), got)
@@ -138,7 +138,7 @@ func TestDamagedSegmentIsNotSplit(t *testing.T) {
 	for name, damage := range map[string]func([]byte){
 		"offset above later batches":    func(b []byte) { binary.BigEndian.PutUint64(b[fourth:], 4*farOffset) },
 		"offset above the next segment": func(b []byte) { binary.BigEndian.PutUint64(b[fourth:], 6*farOffset) },
-		"checksum":                      func(b []byte) { b[fourth+headerPeekSize]++ },
+		"checksum":                      func(b []byte) { b[fourth+segment.HeaderPeekSize]++ },
 	} {
 		t.Run(name, func(t *testing.T) {
 			open := func(indexed bool) *Log {
@@ -155,22 +155,6 @@ func TestDamagedSegmentIsNotSplit(t *testing.T) {
 	}
 }
 
-func TestBaseOfSplit(t *testing.T) {
-	for _, tt := range []struct {
-		h         batchHeader
-		end, want int64
-	}{
-		{batchHeader{magic: 2, baseOffset: farOffset, lastOffset: farOffset + 5}, 3, farOffset},
-		{batchHeader{magic: 2, baseOffset: farOffset, lastOffset: farOffset + 5}, farOffset - 9, farOffset - 9},
-		{batchHeader{magic: 1, baseOffset: farOffset, lastOffset: farOffset}, 3, farOffset - math.MaxInt32},
-		{batchHeader{magic: 1, baseOffset: farOffset, lastOffset: farOffset}, farOffset - 9, farOffset - 9},
-	} {
-		if got := baseOfSplit(&tt.h, tt.end); got != tt.want {
-			t.Errorf("%+v after %d: base offset %d, want %d", tt.h, tt.end, got, tt.want)
-		}
-	}
-}
-
 func TestSegmentIsSplitOnlyIfAnOffsetDoesNotFit(t *testing.T) {
 	for distance, want := range map[int64]int{1<<31 - 1: 2, 1 << 31: 3} {
 		offsets := []int64{0, distance, 5 * farOffset}
@@ -181,7 +165,7 @@ func TestSegmentIsSplitOnlyIfAnOffsetDoesNotFit(t *testing.T) {
 			appendAt(t, l, offset, 1)
 		}
 		mustClose(t, m)
-		mergeSegments(t, fsys, *l.segments.Load(), true, nil)
+		mergeSegments(t, fsys, filesOf(l).Segments(), true, nil)
 		l = testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys }).Get(testPartition)
 		if got := baseOffsets(t, l); !slices.Equal(got, offsets) || l.SegmentCount() != want {
 			t.Errorf("offsets %d apart: %d segments with batches at %v", distance, l.SegmentCount(), got)

@@ -3,72 +3,15 @@ package log
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-// A follower that may have missed a tombstone or a transaction marker copies its log again. Until the copy is complete, the old
-// log stays whole in a directory named
-//
-//	<topic>-<partition>.<random>stale<start offset>x<high watermark>x<end offset>x<last leader epoch>x<state>-stray
-//
-// One rename puts it there, so a crash leaves the old log in service or out of it, and never a part of it.
-
-const (
-	staleWord   = "stale"
-	staleFormat = staleWord + "%dx%dx%dx%dx%d" + straySuffix
-)
-
-// staleState says what a stale log is still good for. The numbers are in the names of directories.
-type staleState int
-
-const (
-	staleOriginal staleState = iota // it returns to service if the replica must lead with an incomplete copy
-	staleAttempt                    // it is an incomplete copy that was to replace the original
-	staleReplaced                   // the copy has caught up with a leader, so it may have joined the ISR and acknowledged records
-)
-
-// StaleLog is the old log of a replica that copies its partition again.
-type StaleLog struct {
-	Path      string
-	Partition protocol.TopicPartition // after a restart, a very long topic name is cut short
-	TopicID   protocol.UUID
-
-	start, highWatermark, end int64
-	lastEpoch                 int32 // the leader epoch of the last record, or -1
-	state                     staleState
-	dir                       *dataDir
-}
-
-func (s StaleLog) suffix() string {
-	return fmt.Sprintf(staleFormat, s.start, s.highWatermark, s.end, s.lastEpoch, s.state)
-}
-
-func (s StaleLog) isOriginal() bool { return s.state == staleOriginal }
-
-// IsReplaced reports whether [Manager.MarkCaughtUp] has been called for the copy.
-func (s StaleLog) IsReplaced() bool { return s.state == staleReplaced }
-
-// IsCoveredBy reports whether the copy l has each record of the stale log, or a record that cancels it. Offsets alone cannot show
-// that, because the newer value of a key may lie anywhere in the leader's log.
-func (s StaleLog) IsCoveredBy(l *Log) bool {
-	return s.IsReplaced() && !l.endsBelowBounds() && l.DivergingOffset(s.lastEpoch, s.end) >= s.end
-}
-
-// IsDurableIn reports whether a copy that covers the stale log would also do so after a power cut.
-func (s StaleLog) IsDurableIn(l *Log) bool {
-	return l.DurableOffset() >= max(s.end, l.cleanBelow.Load(), l.removedBelow.Load())
-}
-
-// endsBelowBounds reports whether the log is known to lack records that its sources had.
-func (l *Log) endsBelowBounds() bool {
-	return l.IsPartialCopy() || l.LogEndOffset() < l.removedBelow.Load()
-}
 
 // MarkStale takes a follower's log out of service, so that the caller can create an empty one. It cancels a move to another data
 // directory, whose copy has the same records. The files become one of [Manager.StaleLogs]. Of incomplete copies only the longest
@@ -81,50 +24,48 @@ func (m *Manager) MarkStale(l *Log) error {
 
 // markStale is MarkStale for callers that hold m.changing.
 func (m *Manager) markStale(l *Log) error {
-	if m.Get(l.partition) != l {
+	if m.Get(l.Partition()) != l {
 		return ErrUnknownLog
 	}
-	if err := m.deleteFuture(l.partition); err != nil && err != ErrUnknownLog { //nolint:errorlint // only the bare error means that there is no future log
+	if err := m.deleteFuture(l.Partition()); err != nil && err != ErrUnknownLog { //nolint:errorlint // only the bare error means that there is no future log
 		return err
 	}
-	defer m.pauseCleaning(l.partition)()
+	defer m.node.Cleaner.PauseFor(l.Partition())()
 	if err := l.Flush(); err != nil { // restoreStale relies on it
 		return err
 	}
 
 	// The next log has the same name and topic id, so neither the journal nor the cleaner's checkpoint may outlive this one.
-	l.mu.Lock()
-	err := l.syncAndVoidJournalLocked()
-	l.mu.Unlock()
-	if err == nil && m.cleaner != nil {
-		err = m.cleaner.RemoveCheckpoint(l.DataDir(), l.partition)
+	filesOf(l).Mu.Lock()
+	err := diskOf(l).SyncAndVoidJournalLocked()
+	filesOf(l).Mu.Unlock()
+	if err == nil && m.node.Cleaner != nil {
+		err = m.node.Cleaner.RemoveCheckpoint(l.DataDir(), l.Partition())
 	}
 	if err != nil {
-		return l.fail("set aside the log", err)
+		return filesOf(l).Fail("set aside the log", err)
 	}
-	end := l.LogEndOffset()
-	stale := StaleLog{
-		Partition: l.partition, TopicID: l.TopicID(), dir: l.location.Load().dir,
-		start: l.LocalStartOffset(), highWatermark: l.HighWatermark(), end: end, lastEpoch: l.EpochForOffset(end - 1),
-	}
-	earlier := slices.DeleteFunc(m.StaleLogsOf(l), StaleLog.IsReplaced)
+	stale := oldLogOf(l, datadir.Stale)
+	earlier := slices.DeleteFunc(m.StaleLogsOf(l), OldLog.IsReplaced)
 	if len(earlier) > 0 {
-		stale.state = staleAttempt
+		stale.State = datadir.StaleAttempt
 	}
-	m.unregisterLog(m.logs, l.partition)
-	if slices.ContainsFunc(earlier, func(s StaleLog) bool { return s.end >= end }) {
-		return m.closeAndRenameLogs(deleteSuffix, l)
+	m.unregisterLog(m.logs, l.Partition())
+	if slices.ContainsFunc(earlier, func(s OldLog) bool { return s.EndOffset >= stale.EndOffset }) {
+		return m.closeAndRenameLogs(datadir.DeleteSuffix, l)
 	}
-	if err := m.closeAndRenameLogs(stale.suffix(), l); err != nil {
+	if err := m.closeAndRenameLogs(stale.Suffix(), l); err != nil {
 		return err
 	}
 	stale.Path = l.Dir()
-	m.noteStale(stale)
-	for _, shorter := range slices.DeleteFunc(earlier, StaleLog.isOriginal) {
+	m.node.OldLogs.Add(stale)
+	for _, shorter := range slices.DeleteFunc(earlier, isOriginal) {
 		_ = m.DeleteStale(shorter) // after an error it stays until the copy is complete
 	}
 	return nil
 }
+
+func isOriginal(stale OldLog) bool { return stale.State == datadir.StaleOriginal }
 
 // MarkCaughtUp records durably that a follower's log has reached its leader's high watermark. Its stale logs never return to
 // service afterwards. After an error it must be called again.
@@ -137,24 +78,25 @@ func (m *Manager) MarkCaughtUp(l *Log) error {
 	}
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	if m.Get(l.partition) != l {
+	if m.Get(l.Partition()) != l {
 		return ErrUnknownLog
 	}
 	for _, stale := range m.StaleLogsOf(l) {
-		if stale.dir.err() != nil {
+		d := m.dirAt(stale.DataDir)
+		if d.Err() != nil {
 			continue // the copy has moved away from a data directory that is offline now
 		}
 		if !stale.IsReplaced() {
 			replaced := stale
-			replaced.state = staleReplaced
-			replaced.Path = strings.TrimSuffix(stale.Path, stale.suffix()) + replaced.suffix()
+			replaced.State = datadir.StaleReplaced
+			replaced.Path = strings.TrimSuffix(stale.Path, stale.Suffix()) + replaced.Suffix()
 			if err := m.renameStale(stale, filepath.Base(replaced.Path)); err != nil {
 				return err
 			}
-			m.noteStale(replaced)
+			m.node.OldLogs.Add(replaced)
 		}
-		if err := m.opts.FS.SyncDir(stale.dir.path); err != nil {
-			return stale.dir.fail("sync the new name of a stale log", err)
+		if err := m.opts.FS.SyncDir(d.Path); err != nil {
+			return d.Fail("sync the new name of a stale log", err)
 		}
 	}
 	return nil
@@ -168,158 +110,109 @@ func (m *Manager) LogForLeader(l *Log) (*Log, error) {
 	stales := m.StaleLogsOf(l)
 	// The state alone does not show that the copy is incomplete. A crash can come between its last append and MarkCaughtUp, and
 	// the first fetch after the restart lets it join the ISR.
-	if i := slices.IndexFunc(stales, StaleLog.isOriginal); i >= 0 && (l.endsBelowBounds() || l.LogEndOffset() < stales[i].end) {
+	if i := slices.IndexFunc(stales, isOriginal); i >= 0 && (diskOf(l).EndsBelowBounds() || l.LogEndOffset() < stales[i].EndOffset) {
 		err := m.markStale(l)
 		if err == nil {
-			l, err = m.restoreStale(stales[i], l.partition, l.Config())
+			l, err = m.restoreStale(stales[i], l.Partition(), l.Config())
 		}
 		if err != nil {
 			return nil, err
 		}
-		m.opts.Logger.Warn("replica leads with its old log, because the new copy is incomplete", "partition", l.partition, "logEndOffset", l.LogEndOffset())
+		m.opts.Logger.Warn("replica leads with its old log, because the new copy is incomplete", "partition", l.Partition(), "logEndOffset", l.LogEndOffset())
 	}
 	for _, stale := range m.StaleLogsOf(l) {
-		if stale.IsCoveredBy(l) || stale.dir.err() != nil {
+		d := m.dirAt(stale.DataDir)
+		if isCovered, _ := l.Covers(stale); isCovered || d.Err() != nil {
 			continue
 		}
 		if err := m.SaveStale(stale); err != nil {
-			return nil, stale.dir.fail("save a stale log", err)
+			return nil, d.Fail("save a stale log", err)
 		}
 	}
 	return l, nil
 }
 
 // restoreStale puts a stale log back in service. The caller holds m.changing, and the partition has no log.
-func (m *Manager) restoreStale(stale StaleLog, tp protocol.TopicPartition, cfg *Config) (*Log, error) {
-	d := stale.dir
+func (m *Manager) restoreStale(stale OldLog, tp protocol.TopicPartition, cfg *Config) (*Log, error) {
+	d := m.dirAt(stale.DataDir)
 	if err := d.purgeDeletedFromCheckpoints(tp); err != nil {
 		return nil, err
 	}
-	l := m.newLog(tp, d.home)
-	l.SetConfig(cfg)
+	l := d.newLog(tp, "", cfg)
 	var err error
-	if m.cleaner != nil {
-		err = m.cleaner.setCheckpoint(d.path, tp, 0) // so that recovery knows that the gaps in the log are not losses
+	if m.node.Cleaner != nil {
+		err = m.node.Cleaner.SetCheckpoint(d.Path, tp, 0) // so that recovery knows that the gaps in the log are not losses
 	}
 	if err == nil {
 		err = m.opts.FS.Rename(stale.Path, l.Dir())
 	}
 	if err != nil {
-		return nil, d.fail("restore the old log of "+tp.String(), err)
+		return nil, d.Fail("restore the old log of "+tp.String(), err)
 	}
-	load := logLoad{
-		log: l, dir: l.Dir(), recoveryPoint: stale.end, logStart: stale.start, highWatermark: stale.highWatermark, lostMemory: true, compacted: true,
-	}
-	err = load.run()
+	err = loadOldLog(l, stale)
 	if err == nil {
-		l.loadBounds(CompactionBounds{RemovedBelow: unknownRemoval})
-		err = d.flushInactiveLogs(context.Background(), []*Log{l}, sharedSyncFrom, func(_ *Log, err error) error { return err })
+		err = d.FlushInactiveLogs(context.Background(), []*durable.State{diskOf(l)}, durable.SharedSyncFrom, nil)
 	}
 	if err == nil {
 		m.mu.Lock()
 		m.logs[tp] = l
 		m.mu.Unlock()
-		err = d.writeCheckpoints() // also syncs the name of the directory
+		err = d.StoreCheckpoints() // also syncs the name of the directory
 	}
 	if err != nil {
 		m.unregisterLog(m.logs, tp)
-		d.noteDeleted(tp)
-		l.closeAndAwaitOpens()
-		l.mu.Lock()
-		l.closeUnloaded()
-		l.mu.Unlock()
-		undoErr := retryOnShortage(func() error { return m.opts.FS.Rename(l.Dir(), stale.Path) })
-		return nil, d.fail("load the old log of "+tp.String(), errors.Join(err, undoErr))
+		d.markDeleted(tp)
+		filesOf(l).CloseAndAwaitOpens()
+		filesOf(l).Mu.Lock()
+		filesOf(l).CloseUnloaded()
+		filesOf(l).Mu.Unlock()
+		undoErr := datadir.RetryOnShortage(func() error { return m.opts.FS.Rename(l.Dir(), stale.Path) })
+		return nil, d.Fail("load the old log of "+tp.String(), errors.Join(err, undoErr))
 	}
 	d.logCount.Add(1)
-	m.forgetStale(stale)
+	m.node.OldLogs.Remove(stale)
 	return l, nil
 }
 
 // StaleLogsOf returns those of [Manager.StaleLogs] that belong to the partition of l.
-func (m *Manager) StaleLogsOf(l *Log) (stales []StaleLog) {
-	m.savedMu.Lock()
-	defer m.savedMu.Unlock()
-	for _, stale := range m.staleLogs {
-		if stale.isOf(l) {
-			stales = append(stales, stale)
-		}
-	}
-	return stales
-}
-
-func (s StaleLog) isOf(l *Log) bool {
-	hasSameTopic := s.TopicID == l.TopicID() && (!s.TopicID.IsZero() || s.Partition.Topic == l.partition.Topic)
-	return hasSameTopic && s.Partition.Partition == l.partition.Partition
-}
-
-// loadStale describes a stray directory, and reports whether it is a stale log.
-func (d *dataDir) loadStale(name string, tp protocol.TopicPartition) (stale StaleLog, isStale bool) {
-	stale = StaleLog{Path: filepath.Join(d.path, name), Partition: tp, dir: d}
-	at := strings.LastIndex(name, staleWord)
-	if at < strings.LastIndexByte(name, '.') {
-		return stale, false
-	}
-	if _, err := fmt.Sscanf(name[at:], staleFormat, &stale.start, &stale.highWatermark, &stale.end, &stale.lastEpoch, &stale.state); err != nil {
-		return stale, false
-	}
-	var err error
-	stale.TopicID, err = checkpoint.ReadPartitionMetadata(d.manager.opts.FS, stale.Path)
-	return stale, err == nil || isNotExist(err)
-}
-
-func (m *Manager) noteStale(stale StaleLog) {
-	m.savedMu.Lock()
-	defer m.savedMu.Unlock()
-	m.staleLogs = append(m.staleLogs, stale)
+func (m *Manager) StaleLogsOf(l *Log) []OldLog {
+	return m.node.OldLogs.Of(datadir.Stale, l.TopicID(), l.Partition())
 }
 
 // StaleLogs returns the logs that wait for [Manager.DeleteStale] or [Manager.SaveStale], also from before this start. Any
 // goroutine may call it.
-func (m *Manager) StaleLogs() []StaleLog {
-	m.savedMu.Lock()
-	defer m.savedMu.Unlock()
-	return slices.Clone(m.staleLogs)
-}
+func (m *Manager) StaleLogs() []OldLog { return m.node.OldLogs.List(datadir.Stale) }
 
 // DeleteStale deletes a stale log in the background. After an error it may be called again.
-func (m *Manager) DeleteStale(stale StaleLog) error {
-	name := suffixedName(stale.Partition, deleteSuffix)
+func (m *Manager) DeleteStale(stale OldLog) error {
+	name := datadir.SuffixedName(stale.TopicPartition, datadir.DeleteSuffix)
 	if err := m.renameStale(stale, name); err != nil {
 		return err
 	}
-	stale.dir.scheduleRemoval(stale.Partition, name)
+	m.dirAt(stale.DataDir).scheduleRemoval(stale.TopicPartition, name)
 	m.wakeBackground()
 	return nil
 }
 
 // SaveStale makes a stale log one of [Manager.SavedTails]. After an error it may be called again.
-func (m *Manager) SaveStale(stale StaleLog) error {
-	name := filepath.Base(stale.Path)
-	id := strings.LastIndexByte(name, '.') + 1
-	name = name[:id] + savedTailPrefix + name[id:strings.LastIndex(name, staleWord)] + straySuffix
-	if err := m.renameStale(stale, name); err != nil {
+func (m *Manager) SaveStale(stale OldLog) error {
+	saved := stale.AsSaved()
+	if err := m.renameStale(stale, filepath.Base(saved.Path)); err != nil {
 		return err
 	}
-	path := filepath.Join(stale.dir.path, name)
-	m.noteSavedTail(path)
-	m.opts.Logger.Error("saved another log of a partition, because the log in service may lack its records", "partition", stale.Partition, "savedTo", path)
+	m.node.OldLogs.Add(saved)
+	m.opts.Logger.Error("saved another log of a partition, because the log in service may lack its records", "partition", stale.TopicPartition,
+		"savedTo", saved.Path)
 	return nil
 }
 
 // renameStale renames a stale log and takes it off the list. It needs no sync: if a crash undoes the rename, the log is listed again.
-func (m *Manager) renameStale(stale StaleLog, name string) error {
-	err := m.opts.FS.Rename(stale.Path, filepath.Join(stale.dir.path, name))
-	if err != nil && !isNotExist(err) {
-		stale.dir.warnRateLimited("rename a stale log", err)
+func (m *Manager) renameStale(stale OldLog, name string) error {
+	err := m.opts.FS.Rename(stale.Path, filepath.Join(stale.DataDir, name))
+	if err != nil && !vfs.IsNotExist(err) {
+		m.dirAt(stale.DataDir).WarnRateLimited("rename a stale log", err)
 		return err
 	}
-	m.forgetStale(stale)
+	m.node.OldLogs.Remove(stale)
 	return nil
-}
-
-func (m *Manager) forgetStale(stale StaleLog) {
-	m.savedMu.Lock()
-	defer m.savedMu.Unlock()
-	m.staleLogs = slices.DeleteFunc(m.staleLogs, func(other StaleLog) bool { return other == stale })
 }

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -29,13 +32,13 @@ func TestSnapshotOfLostBatchesStaysRemovedAfterPowerCut(t *testing.T) {
 	size := l.Size()
 	for _, batch := range [][]byte{transactionalBatch(t, 0, 7, 0), transactionalBatch(t, 0, 7, 1)} {
 		mustAppend(t, l, batch)
-		if err := l.producers.TakeSnapshot(); err != nil {
+		if err := producersOf(l).Live.TakeSnapshot(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	fsys.disk.SyncAll(l.Dir())
 	kill(m)
-	fsys.damage(t, l.segments.Load().active().path(l.Dir(), logSuffix), func(b []byte) []byte { return b[:size] })
+	fsys.damage(t, filesOf(l).Segments().Active().Path(l.Dir(), segment.LogSuffix), func(b []byte) []byte { return b[:size] })
 
 	r := rand.New(rand.NewPCG(1, 1))
 	fsys = fsys.cutPower(r)
@@ -56,7 +59,7 @@ func TestTransactionReopenedByTruncationOutlastsKill(t *testing.T) {
 	dir := t.TempDir()
 	m := testManager(t, dir, nil)
 	l := testLog(t, m, nil)
-	if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), noLeaderEpoch); err != nil {
+	if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), replica.NoLeaderEpoch); err != nil {
 		t.Fatal(err)
 	}
 	m.RunProducerExpiration()
@@ -72,7 +75,7 @@ func TestTransactionReopenedByTruncationOutlastsKill(t *testing.T) {
 	m.RunProgress()
 	kill(m)
 	l = testManager(t, dir, nil).Get(testPartition)
-	l.RaiseHighWatermark(2, noLeaderEpoch)
+	l.RaiseHighWatermark(2, replica.NoLeaderEpoch)
 	if l.LastStableOffset() != 0 {
 		t.Errorf("the last stable offset is %d, behind an open transaction", l.LastStableOffset())
 	}
@@ -97,11 +100,11 @@ func TestStraySnapshotsGoButTheOneOfACleanShutdown(t *testing.T) {
 		if err := m.ListSnapshots(); err != nil {
 			t.Fatal(err)
 		}
-		var segments segmentList
+		var segments segment.List
 		for _, base := range tt.bases {
-			segments = append(segments, newSegment(base, 0))
+			segments = append(segments, segment.New(base, 0))
 		}
-		if err := removeStraySnapshots(m, segments); err != nil {
+		if err := replay.RemoveStraySnapshots(m, segments); err != nil {
 			t.Fatal(err)
 		}
 		if !slices.Equal(m.Snapshots(), tt.left) {

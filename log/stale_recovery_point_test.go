@@ -25,7 +25,7 @@ func TestCheckpointHasNoRecoveryPointAboveTheLog(t *testing.T) {
 				t.Fatal("the checkpoint was written")
 			}
 			fsys.repair()
-			m.dirs[0].recheckSpaceIfFull()
+			m.dirs[0].RecheckSpaceIfFull()
 			_, err := truncateTo(l, 10)
 			must(err)
 			return m, l

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/cleaner"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -17,16 +18,16 @@ func TestCleanerLeavesUnreplicatedRecordsAfterATruncation(t *testing.T) {
 		}
 	}
 	fill()
-	l.setHighWatermark(5)
-	logs := m.cleaner.opts.Logs
-	m.cleaner.opts.Logs = func(yield func(CleanableLog) bool) {
-		m.cleaner.opts.Logs = logs
+	producersOf(l).SetHighWatermark(5)
+	logs := private[CleanerOptions](m.Cleaner(), "opts").Logs
+	private[CleanerOptions](m.Cleaner(), "opts").Logs = func(yield func(cleaner.Log) bool) {
+		private[CleanerOptions](m.Cleaner(), "opts").Logs = logs
 		logs(yield)
 		if _, err := truncateTo(l, 1); err != nil {
 			t.Fatal(err)
 		}
 		fill()
-		l.setHighWatermark(1)
+		producersOf(l).SetHighWatermark(1)
 	}
 	if _, err := m.Cleaner().CleanOnce(t.Context()); err != nil {
 		t.Fatal(err)
@@ -82,7 +83,7 @@ func TestKillAtTheEndOfAMoveKeepsTheStartOffset(t *testing.T) {
 		for range 3 {
 			mustAppend(t, l, testBatch(t, 1, 100, 1))
 		}
-		l.setHighWatermark(3)
+		producersOf(l).SetHighWatermark(3)
 		future, err := m.CreateFuture(testPartition, "/b")
 		if err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -12,6 +13,9 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -36,7 +40,7 @@ func slowDiskOn(disk *crashfs.Disk) *slowDisk {
 		if op.Kind == crashfs.Sync && strings.Contains(op.Path, JournalDirName) {
 			d.journalSyncs.Add(1)
 			time.Sleep(slowSync)
-		} else if op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, logSuffix) {
+		} else if op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, segment.LogSuffix) {
 			d.logSyncs.Add(1)
 			time.Sleep(slowSync)
 		}
@@ -76,7 +80,7 @@ func TestSlowSyncsOverlap(t *testing.T) {
 				t.Fatalf("write %d took %v, and a sync takes %v", i, took, slowSync)
 			}
 		}
-		if syncs := disk.journalSyncs.Load() - before; syncs > maxRounds*int64(writes*pause/slowSync) || disk.logSyncs.Load() > 0 {
+		if syncs := disk.journalSyncs.Load() - before; syncs > journal.MaxRounds*int64(writes*pause/slowSync) || disk.logSyncs.Load() > 0 {
 			t.Errorf("%d syncs of the journal, and %d of logs", syncs, disk.logSyncs.Load())
 		}
 		for _, l := range logs {
@@ -100,9 +104,9 @@ func TestFrameBehindAFailedOneAcknowledgesNothing(t *testing.T) {
 			m, logs := openPartitions(t, disk, 2, nil)
 			defer kill(m)
 			appendDurably(t, logs[0])
-			m.dirs[0].journal.mu.Lock()
-			m.dirs[0].journal.isEmptying = true // otherwise the logs would be synced anyway
-			m.dirs[0].journal.mu.Unlock()
+			private[sync.Mutex](m.dirs[0].Journal, "mu").Lock()
+			*private[bool](m.dirs[0].Journal, "isEmptying") = true // otherwise the logs would be synced anyway
+			private[sync.Mutex](m.dirs[0].Journal, "mu").Unlock()
 			fault := func(op crashfs.Op) error {
 				if op.Kind != crashfs.Write || !strings.Contains(op.Path, JournalDirName) {
 					return nil
@@ -139,7 +143,7 @@ func TestRolledSegmentsDelayNoOtherLog(t *testing.T) {
 				t.Fatalf("a write took %v, and a sync takes %v", took, slowSync)
 			}
 		}
-		if last := logs[len(logs)-1]; last.RecoveryPoint() > 0 {
+		if last := logs[len(logs)-1]; diskOf(last).RecoveryPoint() > 0 {
 			t.Error("the rolled segments were flushed before the writes ended")
 		}
 	})
@@ -205,7 +209,7 @@ func TestJournalWorksWithEachKindOfDirectIO(t *testing.T) {
 		for range 5 {
 			appendDurably(t, l)
 		}
-		if l.syncedOffset.Load() > 0 {
+		if private[atomic.Int64](diskOf(l), "syncedOffset").Load() > 0 {
 			t.Errorf("blocks of %d bytes: the journal was not used", blockSize)
 		}
 		wantRange(t, readAll(t, reopen(t, disk.Synced()).Get(testPartition), 1000), 0, 5)
@@ -268,7 +272,7 @@ func TestDeletedLogsLeaveTheJournalTogether(t *testing.T) {
 		if syncs := disk.journalSyncs.Load() - before; syncs != 1 {
 			t.Errorf("%d syncs of the journal", syncs)
 		}
-		if slices.ContainsFunc(logs, m.dirs[0].journal.hasLiveRecords) {
+		if slices.ContainsFunc(logs, func(l *Log) bool { return diskOf(l).IsJournaled() }) {
 			t.Error("a deleted log still has records in the journal")
 		}
 	})
@@ -278,7 +282,7 @@ func TestDeletedLogsLeaveTheJournalTogether(t *testing.T) {
 func TestManyLogsLeaveAFullFileByOneSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newSlowDisk()
-		m, logs := openPartitions(t, disk, sharedJournalSyncFrom, func(o *ManagerOptions) { o.NoBackground, o.journalFileSize = true, 1 })
+		m, logs := openPartitions(t, disk, durable.SharedJournalSyncFrom, func(o *ManagerOptions) { o.NoBackground, o.journalFileSize = true, 1 })
 		defer kill(m)
 		for range 2 {
 			for _, l := range logs {
@@ -286,8 +290,8 @@ func TestManyLogsLeaveAFullFileByOneSync(t *testing.T) {
 			}
 			syncInOneRound(logs)
 		}
-		if syncs, last := disk.logSyncs.Load(), logs[len(logs)-1]; syncs > 0 || last.syncedOffset.Load() != 2 {
-			t.Errorf("%d syncs of logs, and the last is synced below %d", syncs, last.syncedOffset.Load())
+		if syncs, last := disk.logSyncs.Load(), logs[len(logs)-1]; syncs > 0 || private[atomic.Int64](diskOf(last), "syncedOffset").Load() != 2 {
+			t.Errorf("%d syncs of logs, and the last is synced below %d", syncs, private[atomic.Int64](diskOf(last), "syncedOffset").Load())
 		}
 		after := reopen(t, disk.disk.Synced())
 		for _, l := range logs {

@@ -29,7 +29,7 @@ func TestReadAtTheTailFindsItsBatchesWithoutTheFile(t *testing.T) {
 		}
 		to := i + 1 - r.IntN(2)
 		from := to - 1 - r.IntN(5)
-		l.setHighWatermark(ends[to])
+		producersOf(l).SetHighWatermark(ends[to])
 		reads = 0
 		data, err := l.ReadLocal(ends[from], 1<<20, UpToHighWatermark, true)
 		if size := l.BytesFrom(ends[from], UpToHighWatermark); err != nil || reads > 0 || size != data.Region.Size() || data.NextOffset != ends[to] {

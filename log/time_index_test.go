@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 // A time index may be damaged, or end with the zeros that Apache Kafka leaves after a crash. Retention and searches by
@@ -64,7 +65,7 @@ func TestTimeIndexIsCheckedAgainstTheBatches(t *testing.T) {
 					m.RunCheckpoint()
 					kill(m)
 				}
-				indexes, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+timeIndexSuffix))
+				indexes, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+segment.TimeIndexSuffix))
 				if len(indexes) < 3 {
 					t.Fatal(indexes)
 				}
@@ -80,7 +81,7 @@ func TestTimeIndexIsCheckedAgainstTheBatches(t *testing.T) {
 				m = open()
 				l = m.Get(testPartition)
 				l.SetConfig(cfg)
-				l.setHighWatermark(60)
+				producersOf(l).SetHighWatermark(60)
 				for _, i := range []int64{0, 17, 30, 31, 59} {
 					if found, err := l.OffsetForTimestamp(start+i*1000, UpToLogEnd); err != nil || found.Offset != i {
 						t.Errorf("clean %v: the record of second %d is found at %d: %v", clean, i, found.Offset, err)
@@ -162,7 +163,7 @@ func TestATimeIndexIsBuiltAnewWithAnUnsoundOffsetIndex(t *testing.T) {
 	}
 	m.RunCheckpoint()
 	m.RunProgress()
-	path := l.segments.Load().active().path(l.Dir(), indexSuffix)
+	path := filesOf(l).Segments().Active().Path(l.Dir(), segment.IndexSuffix)
 	kill(m)
 	b, err := os.ReadFile(path)
 	if err != nil || len(b) < index.OffsetEntrySize {
@@ -180,7 +181,7 @@ func TestATimeIndexIsBuiltAnewWithAnUnsoundOffsetIndex(t *testing.T) {
 		if err != nil || found.Offset != 0 {
 			t.Errorf("start %d: offset %d for the largest timestamp, %v", start, found.Offset, err)
 		}
-		if e, count, err := index.LastEntry(OS{}, l.segments.Load().active().path(l.Dir(), timeIndexSuffix),
+		if e, count, err := index.LastEntry(OS{}, filesOf(l).Segments().Active().Path(l.Dir(), segment.TimeIndexSuffix),
 			index.TimeEntrySize); err != nil || count != 1 || e.Key != 5000 {
 			t.Errorf("start %d: %d entries in the time index, the last %v, %v", start, count, e, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -78,7 +79,7 @@ func (h *shortageHistory) writeTransactions() {
 		h.write(transactionalBatch(h.t, 0, producer, i/2), OriginClient)
 		h.write(protocol.AppendEndTxnBatch(nil, producer, 0, 1, protocol.EndTxnMarker{Commit: commit}), OriginCoordinator)
 		if !commit {
-			h.aborted = append(h.aborted, AbortedTransaction{producer, first})
+			h.aborted = append(h.aborted, AbortedTransaction{ProducerID: producer, FirstOffset: first})
 		}
 		h.m.RunUrgent()
 		h.m.RunProgress()
@@ -109,7 +110,7 @@ func (h *shortageHistory) copy(b []byte) error {
 	}
 	protocol.SetBatchOffset(b, h.end, 0)
 	_, err := h.l.AppendAsFollower(b, 0)
-	if errors.As(err, new(*OutOfOrderOffsetsError)) {
+	if errors.As(err, new(*replica.OutOfOrderOffsetsError)) {
 		h.t.Fatalf("%s: %v", h.label, err)
 	}
 	return err
@@ -117,7 +118,7 @@ func (h *shortageHistory) copy(b []byte) error {
 
 func (h *shortageHistory) check(when string) {
 	l := h.l
-	l.setHighWatermark(l.LogEndOffset())
+	producersOf(l).SetHighWatermark(l.LogEndOffset())
 	if l.Err() != nil || l.LogEndOffset() != h.end || l.LastStableOffset() != h.end {
 		h.t.Fatalf("%s, %s: the log ends at %d, the last stable offset is %d, want %d; %v", h.label, when, l.LogEndOffset(), l.LastStableOffset(), h.end, l.Err())
 	}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -151,8 +152,8 @@ func TestFlushDuringAnUnfinishedTruncationSaysNothing(t *testing.T) {
 			t.Fatalf("the truncation did not wait for room: %v, %v", err, l.Err())
 		}
 		m.RunUrgent()
-		if l.Err() != nil || l.LogEndOffset() != 5 || l.RecoveryPoint() > 5 || l.DurableOffset() > 5 {
-			t.Errorf("the log ends at %d, and is called synced up to %d and %d: %v", l.LogEndOffset(), l.RecoveryPoint(), l.DurableOffset(), l.Err())
+		if l.Err() != nil || l.LogEndOffset() != 5 || diskOf(l).RecoveryPoint() > 5 || l.DurableOffset() > 5 {
+			t.Errorf("the log ends at %d, and is called synced up to %d and %d: %v", l.LogEndOffset(), diskOf(l).RecoveryPoint(), l.DurableOffset(), l.Err())
 		}
 	})
 }
@@ -200,10 +201,10 @@ func TestSyncThatSawTheOldEndNoticesTheTruncation(t *testing.T) {
 		var done atomic.Bool
 		started, last := make(chan struct{}), make(chan view)
 		go func() {
-			seen := view{l.truncations.Load(), 1}
+			seen := view{filesOf(l).Truncations.Load(), 1}
 			close(started)
 			for spins := 1; !done.Load(); spins++ {
-				if now := (view{l.truncations.Load(), l.logEndOffset.Load()}); now.end == 1 {
+				if now := (view{filesOf(l).Truncations.Load(), l.LogEndOffset()}); now.end == 1 {
 					seen = now
 				}
 				if spins%10_000 == 0 {
@@ -220,7 +221,7 @@ func TestSyncThatSawTheOldEndNoticesTheTruncation(t *testing.T) {
 			err = truncateFullyAndStartAt(l, 0)
 		}
 		done.Store(true)
-		if seen := <-last; err != nil || seen.truncations == l.truncations.Load() {
+		if seen := <-last; err != nil || seen.truncations == filesOf(l).Truncations.Load() {
 			t.Fatalf("round %d: a sync would take offset %d for durable, and the log ends at %d; %v", round, seen.end, l.LogEndOffset(), err)
 		}
 	}
@@ -268,7 +269,7 @@ type watchedFile struct {
 
 func (w watchedFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	f, err := w.OS.OpenFile(name, flag, perm)
-	if err != nil || !strings.HasSuffix(name, indexSuffix) {
+	if err != nil || !strings.HasSuffix(name, segment.IndexSuffix) {
 		return f, err
 	}
 	return watchedFile{f, w.before}, nil
@@ -297,7 +298,7 @@ func TestReadDuringTruncationTakesNothingOffline(t *testing.T) {
 	before := func(op string) {
 		switch {
 		case op == "truncate" && state.CompareAndSwap(truncating, reading):
-			l.segments.Load().active().open.Load().indexes.Load().offsets.ResetCache() // the truncation has filled it
+			filesOf(l).Segments().Active().Open.Load().Indexes.Load().Offsets.ResetCache() // the truncation has filled it
 			go func() {
 				data, err := l.ReadLocal(1, 1000, UpToLogEnd, true)
 				data.Region.Release()
@@ -311,7 +312,7 @@ func TestReadDuringTruncationTakesNothingOffline(t *testing.T) {
 	}
 	m := testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = watchedFS{before: before} })
 	l = testLog(t, m, configWith(func(c *Config) { c.IndexInterval = 1 }))
-	for range 2 * index.TailMax {
+	for range 2 * index.MaxLastEntries {
 		mustAppend(t, l, testBatch(t, 1, 10, 1))
 	}
 	state.Store(truncating)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -89,7 +90,7 @@ func appendTxn(t *testing.T, l *Log, r *rand.Rand, i int32) endedTxn {
 // wantAborted fails unless readers of committed records learn of the aborted transactions that are still in the log, and of no others.
 func wantAborted(t *testing.T, label string, l *Log, txns []endedTxn) {
 	t.Helper()
-	l.setHighWatermark(l.LogEndOffset())
+	producersOf(l).SetHighWatermark(l.LogEndOffset())
 	for _, x := range txns {
 		if x.marker >= l.LogEndOffset() || x.first < l.LocalStartOffset() {
 			continue
@@ -99,7 +100,7 @@ func wantAborted(t *testing.T, label string, l *Log, txns []endedTxn) {
 			t.Fatalf("%s: %v", label, err)
 		}
 		data.Region.Release()
-		if reported := slices.Contains(data.AbortedTransactions, AbortedTransaction{x.producer, x.first}); reported != x.aborted {
+		if reported := slices.Contains(data.AbortedTransactions, AbortedTransaction{ProducerID: x.producer, FirstOffset: x.first}); reported != x.aborted {
 			t.Errorf("%s: transaction %+v, log %d..%d: readers get %v", label, x, l.LocalStartOffset(), l.LogEndOffset(), data.AbortedTransactions)
 			return
 		}
@@ -118,7 +119,7 @@ func TestDamagedTransactionIndexIsMadeAnew(t *testing.T) {
 			return vfs.WriteFile(OS{}, path, bytes.Repeat([]byte{1}, index.AbortedTxnSize), false)
 		}},
 		{"indexes removed", func(path string) error {
-			return errors.Join(OS{}.Remove(path), OS{}.Remove(strings.TrimSuffix(path, txnIndexSuffix)+indexSuffix))
+			return errors.Join(OS{}.Remove(path), OS{}.Remove(strings.TrimSuffix(path, segment.TxnIndexSuffix)+segment.IndexSuffix))
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -130,7 +131,7 @@ func TestDamagedTransactionIndexIsMadeAnew(t *testing.T) {
 				txns = append(txns, appendTxn(t, l, r, i))
 			}
 			mustClose(t, m)
-			indexes, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+txnIndexSuffix))
+			indexes, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+segment.TxnIndexSuffix))
 			if len(indexes) < 3 {
 				t.Fatal(indexes)
 			}
@@ -192,11 +193,11 @@ func TestCompactionKeepsCommittedValuesWithoutTheTransactionIndex(t *testing.T) 
 				put(l, nil, fmt.Sprint("other ", i), strings.Repeat("v", 100))
 			}
 			kill(m) // nothing has been synced
-			if err := damage(filepath.Join(dir, "t-0", segmentName(0, txnIndexSuffix))); err != nil {
+			if err := damage(filepath.Join(dir, "t-0", segment.FileName(0, segment.TxnIndexSuffix))); err != nil {
 				t.Fatal(err)
 			}
 			m, l = open("boot-2")
-			l.setHighWatermark(l.LogEndOffset())
+			producersOf(l).SetHighWatermark(l.LogEndOffset())
 			if _, err := m.Cleaner().CleanOnce(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -234,7 +235,7 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 	for i := range int32(10) {
 		txns = append(txns, appendTxn(t, l, r, i))
 		if i >= 8 { // so a start need not read the batches before
-			if err := l.producers.TakeSnapshot(); err != nil {
+			if err := producersOf(l).Live.TakeSnapshot(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -244,7 +245,7 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 	}
 	m.RunCheckpoint()
 	kill(m)
-	first.damage(t, "/d/t-0/"+segmentName(0, txnIndexSuffix), func(b []byte) []byte { return append(b, make([]byte, index.AbortedTxnSize)...) })
+	first.damage(t, "/d/t-0/"+segment.FileName(0, segment.TxnIndexSuffix), func(b []byte) []byte { return append(b, make([]byte, index.AbortedTxnSize)...) })
 	for _, power := range []bool{false, true} {
 		for change, died := 1, true; died && !t.Failed(); change++ {
 			fsys, boot := first.cutPower(r), "2"
@@ -257,7 +258,7 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 				fsys, boot = fsys.cutPower(r), "3"
 			}
 			wantAborted(t, fmt.Sprintf("change %d, power cut %v", change, power), open(fsys, boot).Get(testPartition), txns)
-			if _, err := fsys.Stat("/d/t-0/" + segmentName(0, txnIndexSuffix) + ".damaged"); err == nil {
+			if _, err := fsys.Stat("/d/t-0/" + segment.FileName(0, segment.TxnIndexSuffix) + ".damaged"); err == nil {
 				t.Errorf("change %d, power cut %v: the damaged index is still there", change, power)
 			}
 		}

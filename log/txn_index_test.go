@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -38,7 +40,7 @@ func TestWrongTransactionIndexIsRebuiltBeforeItIsUsed(t *testing.T) {
 				m := testManager(t, dir, nil)
 				l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize, c.IndexInterval = 2000, 100 }))
 				var txns []endedTxn
-				for i := int32(0); i < 30 || l.segments.Load().active().txnIndex.Load() == nil; i++ {
+				for i := int32(0); i < 30 || filesOf(l).Segments().Active().TxnIndex.Load() == nil; i++ {
 					txns = append(txns, appendTxn(t, l, r, i))
 					if i == 29 {
 						m.RunRolledFlush()
@@ -63,7 +65,7 @@ func TestWrongTransactionIndexIsRebuiltBeforeItIsUsed(t *testing.T) {
 					m.RunProgress()
 					kill(m)
 				}
-				paths, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+txnIndexSuffix))
+				paths, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+segment.TxnIndexSuffix))
 				for _, path := range []string{paths[0], paths[2], paths[len(paths)-1]} {
 					noError(t, damage(path))
 				}
@@ -99,7 +101,7 @@ func TestTornTransactionIndexIsNoDamageAfterAPowerCut(t *testing.T) {
 		txns := []endedTxn{{9, first, mustEnd(t, l, 9, false).FirstOffset, true}}
 		m.RunProgress()
 		kill(m)
-		noError(t, os.WriteFile(filepath.Join(dir, "t-0", segmentName(0, txnIndexSuffix)), make([]byte, index.AbortedTxnSize), 0o644))
+		noError(t, os.WriteFile(filepath.Join(dir, "t-0", segment.FileName(0, segment.TxnIndexSuffix)), make([]byte, index.AbortedTxnSize), 0o644))
 		var logged strings.Builder
 		m = testManager(t, dir, func(o *ManagerOptions) { o.BootID, o.Logger = boot, slog.New(slog.NewTextHandler(&logged, nil)) })
 		wantAborted(t, boot+" boot", m.Get(testPartition), txns)
@@ -112,26 +114,26 @@ func TestTornTransactionIndexIsNoDamageAfterAPowerCut(t *testing.T) {
 
 // The log is: a record, a transaction's record | its marker, a record | the producer's next transaction, which is aborted.
 func TestTransactionWhoseMarkerAndIndexEntryAreLostIsNotServed(t *testing.T) {
-	remove := func(segment string) error {
-		paths, err := filepath.Glob(segment + ".*")
+	remove := func(path string) error {
+		paths, err := filepath.Glob(path + ".*")
 		for _, path := range paths {
 			err = errors.Join(err, os.Remove(path))
 		}
 		return err
 	}
-	flip := func(segment string) error {
-		return errors.Join(flipFileBit(segment+logSuffix, 70), os.Remove(segment+txnIndexSuffix))
+	flip := func(path string) error {
+		return errors.Join(flipFileBit(path+segment.LogSuffix, 70), os.Remove(path+segment.TxnIndexSuffix))
 	}
-	for name, damage := range map[string]func(segment string) error{"missing segment": remove, "damaged marker": flip, "passing error": flip} {
+	for name, damage := range map[string]func(path string) error{"missing segment": remove, "damaged marker": flip, "passing error": flip} {
 		for _, isRunning := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", running ", isRunning), func(t *testing.T) {
 				dir := t.TempDir()
 				m := testManager(t, dir, nil)
 				l := testLog(t, m, nil)
 				roll := func() {
-					l.mu.Lock()
-					defer l.mu.Unlock()
-					noError(t, errorOf(l.rollLocked(l.Config(), l.LogEndOffset(), l.LogEndOffset(), m.nowMs())))
+					filesOf(l).Mu.Lock()
+					defer filesOf(l).Mu.Unlock()
+					noError(t, replica.RepairTarget(l).Host.RollAtEndLocked())
 				}
 				mustAppend(t, l, testBatch(t, 1, 10, 1))
 				first := mustAppend(t, l, transactionalBatch(t, 0, 7, 0)).FirstOffset
@@ -145,9 +147,9 @@ func TestTransactionWhoseMarkerAndIndexEntryAreLostIsNotServed(t *testing.T) {
 				if isRunning {
 					m = testManager(t, dir, nil)
 					l = m.Get(testPartition)
-					noError(t, l.closeSegmentLocked((*l.segments.Load())[1])) // an open file would still be readable
+					noError(t, filesOf(l).CloseSegmentLocked(filesOf(l).Segments()[1])) // an open file would still be readable
 				}
-				noError(t, damage(filepath.Join(dir, "t-0", segmentName(marker, ""))))
+				noError(t, damage(filepath.Join(dir, "t-0", segment.FileName(marker, ""))))
 				if !isRunning {
 					m = testManager(t, dir, nil)
 				}
@@ -174,15 +176,15 @@ func TestTransactionWhoseMarkerAndIndexEntryAreLostIsNotServed(t *testing.T) {
 				}
 
 				if name == "passing error" {
-					noError(t, flipFileBit(filepath.Join(dir, "t-0", segmentName(marker, logSuffix)), 70))
+					noError(t, flipFileBit(filepath.Join(dir, "t-0", segment.FileName(marker, segment.LogSuffix)), 70))
 					m.recheckDamage()
 				} else {
-					lost := OffsetRange{l.Damage()[0].From, l.Damage()[0].To}
+					lost := OffsetRange{From: l.Damage()[0].From, To: l.Damage()[0].To}
 					found, err := l.InspectLosses([]OffsetRange{lost})
 					noError(t, err)
-					noError(t, l.GiveUp(lost, found[0].Markers))
+					noError(t, l.AcceptLoss(lost, found[0].Markers))
 				}
-				if data, err := read(first, UpToLastStable); err != nil || !slices.Contains(data.AbortedTransactions, AbortedTransaction{7, first}) {
+				if data, err := read(first, UpToLastStable); err != nil || !slices.Contains(data.AbortedTransactions, AbortedTransaction{ProducerID: 7, FirstOffset: first}) {
 					t.Errorf("after the damage has ended, the aborts are %v: %v", data.AbortedTransactions, err)
 				}
 			})
@@ -203,15 +205,15 @@ func TestRepairOfOneMarkerLeavesNoJoinedTransaction(t *testing.T) {
 		mustEnd(t, source.Log, 7, i < 2)
 	}
 	noError(t, errorOf(r.AppendAsFollower(source.stored(), epoch)))
-	r.setHighWatermark(r.LogEndOffset())
+	producersOf(r.Log).SetHighWatermark(r.LogEndOffset())
 	r.flip(3, protocol.BatchOverhead+5)
 	r.flip(1, protocol.BatchOverhead+5)
-	r.segments.Load().active().txnIndex.Load().MarkCorrupt()
+	filesOf(r.Log).Segments().Active().TxnIndex.Load().MarkCorrupt()
 	if _, err := r.ReadLocal(0, 1<<20, UpToLastStable, true); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("a read of the undecided transaction: %v", err)
 	}
 
-	noError(t, r.repairFrom(source, OffsetRange{1, 2}))
+	noError(t, r.repairFrom(source, OffsetRange{From: 1, To: 2}))
 	data, err := r.ReadLocal(0, 1<<20, UpToLastStable, true)
 	data.Region.Release()
 	if err != nil || data.NextOffset != 2 || len(data.AbortedTransactions) > 0 {
@@ -225,11 +227,11 @@ func TestTransactionIsUndecidedWhenTheSegmentOfItsDamagedMarkerIsLost(t *testing
 	binary.BigEndian.PutUint32(batches[6][12:], 0) // the leader epoch
 	r := newRepairedReplica(t, false, batches...)
 	r.flip(6, protocol.BatchOverhead+5)
-	mustClose(t, r.manager)
-	r.remove(5, logSuffix)
+	mustClose(t, managerOf(r.Log))
+	r.remove(5, segment.LogSuffix)
 	r.start(r.fsys.disk.AfterKill(), "boot-1")
 	source := newRepairedReplica(t, false, batches...)
-	for _, hole := range []OffsetRange{{5, 6}, {7, 10}} {
+	for _, hole := range []OffsetRange{{From: 5, To: 6}, {From: 7, To: 10}} {
 		if err := r.repairFrom(source, hole); !errors.Is(err, ErrTxnUndecided) {
 			noError(t, err)
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -55,7 +57,7 @@ func TestAFollowerNamesTheNextAbortedTransactionOfAProducer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer read.Region.Release()
-	if want := []AbortedTransaction{{1, 2}}; read.NextOffset != 3 || !slices.Equal(read.AbortedTransactions, want) {
+	if want := []AbortedTransaction{{ProducerID: 1, FirstOffset: 2}}; read.NextOffset != 3 || !slices.Equal(read.AbortedTransactions, want) {
 		t.Errorf("aborted transactions up to %d: %v, want %v", read.NextOffset, read.AbortedTransactions, want)
 	}
 }
@@ -87,14 +89,14 @@ func TestTruncationKeepsLaterAbortedTransactionsFindable(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer read.Region.Release()
-		if want := []AbortedTransaction{{3, 2}}; read.NextOffset != 3 || !slices.Equal(read.AbortedTransactions, want) {
+		if want := []AbortedTransaction{{ProducerID: 3, FirstOffset: 2}}; read.NextOffset != 3 || !slices.Equal(read.AbortedTransactions, want) {
 			t.Errorf("%s: records up to %d come with the aborted transactions %v, want %v", when, read.NextOffset, read.AbortedTransactions, want)
 		}
 	}
 	check("with our index")
 
 	// Apache Kafka, and earlier versions of this program, write the first offset of the open transaction as the last stable one.
-	x := index.OpenTxn(OS{}, l.Dir()+"/"+segmentName(0, txnIndexSuffix))
+	x := index.OpenTxn(OS{}, l.Dir()+"/"+segment.FileName(0, segment.TxnIndexSuffix))
 	if err := x.Reset(); err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +175,7 @@ func TestAMoveDoesNotRememberAllTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if offset, ok := future.producers.FirstUnstableOffset(); ok {
+	if offset, ok := producersOf(future).Live.FirstUnstableOffset(); ok {
 		t.Errorf("the transaction at offset %d is remembered, although it ended long ago", offset)
 	}
 }
@@ -210,7 +212,7 @@ func TestReadDuringTruncationHidesNoAbortedTransaction(t *testing.T) {
 	var l *Log
 	reading := false
 	hook := func(file string) {
-		if reading && strings.HasSuffix(file, txnIndexSuffix) {
+		if reading && strings.HasSuffix(file, segment.TxnIndexSuffix) {
 			reading = false
 			if cut, err := truncateTo(l, 1); !cut || err != nil {
 				t.Error(cut, err)
@@ -218,10 +220,10 @@ func TestReadDuringTruncationHidesNoAbortedTransaction(t *testing.T) {
 		}
 	}
 	l = testLog(t, testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = hookedFS{hook: hook} }), nil)
-	if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), noLeaderEpoch); err != nil {
+	if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), replica.NoLeaderEpoch); err != nil {
 		t.Fatal(err)
 	}
-	l.RaiseHighWatermark(2, noLeaderEpoch)
+	l.RaiseHighWatermark(2, replica.NoLeaderEpoch)
 	reading = true
 	read, err := l.ReadLocal(0, 1, UpToLastStable, true)
 	if err != nil || reading || read.Region.Size() > 0 {

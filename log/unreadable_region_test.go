@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -24,7 +25,7 @@ func TestUnreadableTrustedRegionBecomesDamage(t *testing.T) {
 			for range 3 {
 				mustAppend(t, l, testBatch(t, 1, 100_000, 1))
 			}
-			noError(t, l.Flush(), disk.MakeUnreadable(path.Join(l.Dir(), segmentName(0, logSuffix)), 150_000, 512))
+			noError(t, l.Flush(), disk.MakeUnreadable(path.Join(l.Dir(), segment.FileName(0, segment.LogSuffix)), 150_000, 512))
 			data, err := l.ReadLocal(1, 1<<20, UpToLogEnd, true)
 			noError(t, err)
 			if err := read(&data.Region); !errors.Is(err, protocol.ErrKafkaStorageError) {
@@ -34,7 +35,7 @@ func TestUnreadableTrustedRegionBecomesDamage(t *testing.T) {
 			if _, err := l.ReadLocal(1, 1<<20, UpToLogEnd, true); !errors.Is(err, ErrDamaged) {
 				t.Fatalf("the next read returns %v", err)
 			}
-			wantHoles(t, l, 3, OffsetRange{1, 2})
+			wantHoles(t, l, 3, OffsetRange{From: 1, To: 2})
 		})
 	}
 }

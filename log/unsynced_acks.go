@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -20,7 +22,7 @@ const UnsyncedAcksName = ".barnabas-unsynced-acks"
 // brokerEpochEntry has the broker epoch as its offset.
 var brokerEpochEntry = protocol.TopicPartition{Topic: checkpoint.OwnPrefix + "broker-epoch"}
 
-func (d *dataDir) unsyncedAcksPath() string { return filepath.Join(d.path, UnsyncedAcksName) }
+func (d *dataDir) unsyncedAcksPath() string { return filepath.Join(d.Path, UnsyncedAcksName) }
 
 // StoreUnsyncedAcks durably notes that, in a broker epoch, only the given partitions may have acknowledged records without a sync.
 // The caller serializes it with [Manager.ForgetUnsyncedAcks].
@@ -32,7 +34,7 @@ func (m *Manager) StoreUnsyncedAcks(brokerEpoch int64, partitions []protocol.Top
 	var errs []error
 	for _, d := range m.onlineDirs() { // each has the whole list, so that a log can move between them
 		if err := checkpoint.NewFile(m.opts.FS, d.unsyncedAcksPath()).Write(entries); err != nil {
-			errs = append(errs, d.fail("write a checkpoint", err))
+			errs = append(errs, d.Fail("write a checkpoint", err))
 		}
 	}
 	return errors.Join(errs...)
@@ -48,14 +50,14 @@ func (m *Manager) ForgetUnsyncedAcks() error {
 }
 
 func (d *dataDir) forgetUnsyncedAcks() error {
-	err := retryOnShortage(func() error {
-		if err := removeIfExists(d.manager.opts.FS, d.unsyncedAcksPath()); err != nil {
+	err := datadir.RetryOnShortage(func() error {
+		if err := vfs.RemoveIfExists(d.FS, d.unsyncedAcksPath()); err != nil {
 			return err
 		}
-		return d.manager.opts.FS.SyncDir(d.path)
+		return d.FS.SyncDir(d.Path)
 	})
 	if err != nil {
-		return d.fail("remove a checkpoint", err)
+		return d.Fail("remove a checkpoint", err)
 	}
 	return nil
 }
@@ -67,18 +69,18 @@ const unknownEndMark = 1
 // journal. If the process ended before it has registered, the next one would report those logs as complete, and they could be elected.
 // It also takes over the unknown ends that such a process has listed.
 func (d *dataDir) listShortLogs() error {
-	file := checkpoint.NewFile(d.manager.opts.FS, d.unsyncedAcksPath())
+	file := checkpoint.NewFile(d.FS, d.unsyncedAcksPath())
 	stored, isVerified, err := file.ReadVerified()
 	isUsable, hasShort := err == nil && isVerified, false
 	for _, l := range d.logs() {
-		if isUsable && stored[l.partition] == unknownEndMark {
-			l.wasShort, l.isEndUnknown = true, true
+		if isUsable && stored[l.Partition()] == unknownEndMark {
+			filesOf(l).WasShort, filesOf(l).IsEndUnknown = true, true
 		}
-		hasShort = hasShort || l.wasShort
-		if isUsable && l.isEndUnknown {
-			stored[l.partition] = unknownEndMark
-		} else if isUsable && l.wasShort {
-			stored[l.partition] = 0
+		hasShort = hasShort || filesOf(l).WasShort
+		if isUsable && filesOf(l).IsEndUnknown {
+			stored[l.Partition()] = unknownEndMark
+		} else if isUsable && filesOf(l).WasShort {
+			stored[l.Partition()] = 0
 		}
 	}
 	if !hasShort {
@@ -101,16 +103,16 @@ func (m *Manager) SyncedEpochs() map[*Log]int64 {
 	for _, d := range m.onlineDirs() {
 		entries, isVerified, err := checkpoint.NewFile(m.opts.FS, d.unsyncedAcksPath()).ReadVerified()
 		if err != nil {
-			m.opts.Logger.Warn("checkpoint file cannot be read and is ignored", "dir", d.path, "err", err)
+			m.opts.Logger.Warn("checkpoint file cannot be read and is ignored", "dir", d.Path, "err", err)
 		} else if isVerified {
 			stored[d] = entries
 		}
 	}
 	epochs := map[*Log]int64{}
 	for l := range m.Logs() {
-		entries := stored[l.location.Load().dir]
+		entries := stored[m.dirOf(l)]
 		epoch, hasEpoch := entries[brokerEpochEntry]
-		if _, isListed := entries[l.partition]; hasEpoch && !isListed {
+		if _, isListed := entries[l.Partition()]; hasEpoch && !isListed {
 			epochs[l] = epoch
 		}
 	}

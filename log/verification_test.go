@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -59,8 +59,8 @@ func TestMarkerVoidsVerifications(t *testing.T) {
 		t.Error(err)
 	}
 	next.End()
-	if len(l.verifications) != 0 {
-		t.Errorf("%d verifications are left", len(l.verifications))
+	if len(*private[[]*Verification](l, "verifications")) != 0 {
+		t.Errorf("%d verifications are left", len(*private[[]*Verification](l, "verifications")))
 	}
 
 	// Markers of transaction version 2 come with a new epoch, and again with the same one.
@@ -80,8 +80,8 @@ func TestMarkerLeavesTheNextTransactionAlone(t *testing.T) {
 	l := testLog(t, testManager(t, t.TempDir(), nil), nil)
 	for _, test := range []struct {
 		markerEpoch int16
-		want        error
-	}{{1, nil}, {2, protocol.ErrInvalidTxnState}} { // the second marker aborts the transaction that has been verified
+		isVoid      bool
+	}{{1, false}, {2, true}} { // the second marker aborts the transaction that has been verified
 		v, _, err := l.BeginVerification(1, 1)
 		if err != nil {
 			t.Fatal(err)
@@ -90,11 +90,8 @@ func TestMarkerLeavesTheNextTransactionAlone(t *testing.T) {
 		if _, err := appendAsLeader(l, marker, AppendOptions{RequestVersion: 12, Origin: OriginCoordinator, TransactionVersion: 2}); err != nil {
 			t.Fatal(err)
 		}
-		l.mu.Lock()
-		err = l.checkTransactionLocked(&producer.StateManager{}, &protocol.RecordBatch{ProducerID: 1, ProducerEpoch: 1}, &AppendOptions{Verification: v})
-		l.mu.Unlock()
-		if !errors.Is(err, test.want) {
-			t.Errorf("after a marker of epoch %d a batch of epoch 1 gets %v, want %v", test.markerEpoch, err, test.want)
+		if isVoid := *private[bool](v, "void"); isVoid != test.isVoid {
+			t.Errorf("after a marker of epoch %d, the verification of epoch 1 is void: %v", test.markerEpoch, isVoid)
 		}
 		v.End()
 	}
@@ -116,7 +113,7 @@ func TestVerificationOfAMovedLogIsRepeated(t *testing.T) {
 	if err := send(before, 0); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 		t.Errorf("after the move: %v", err)
 	}
-	if err := send(l, 1); err != errEarlierBatchMissing {
+	if err := send(l, 1); err != replica.ErrEarlierBatchMissing {
 		t.Errorf("a batch that overtakes it: %v", err)
 	}
 	for sequence := range int32(2) {
@@ -139,13 +136,13 @@ func TestEndOfVerificationMovesAtMostOneOther(t *testing.T) {
 	}
 	moved := 0
 	for n, v := range begun {
-		before := slices.Clone(l.verifications)
+		before := slices.Clone(*private[[]*Verification](l, "verifications"))
 		v.End()
 		v.End() // has no effect
-		if len(l.verifications) != len(begun)-n-1 || slices.Contains(l.verifications, v) {
-			t.Fatalf("%d verifications are left after %d have ended", len(l.verifications), n+1)
+		if len(*private[[]*Verification](l, "verifications")) != len(begun)-n-1 || slices.Contains(*private[[]*Verification](l, "verifications"), v) {
+			t.Fatalf("%d verifications are left after %d have ended", len(*private[[]*Verification](l, "verifications")), n+1)
 		}
-		for i, other := range l.verifications {
+		for i, other := range *private[[]*Verification](l, "verifications") {
 			if before[i] != other {
 				moved++
 			}
@@ -179,11 +176,11 @@ func TestRepairMakesAProducerVerifyAgain(t *testing.T) {
 	v, _, err := r.BeginVerification(1, 0)
 	noError(t, err)
 	defer v.End()
-	r.zero(4, OffsetRange{4, 5})
-	noError(t, r.GiveUp(OffsetRange{4, 5}, nil)) // unlike a repair from a copy, this always replaces the state
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	err = r.checkTransactionLocked(&producer.StateManager{}, &protocol.RecordBatch{ProducerID: 1}, &AppendOptions{Verification: v})
+	r.zero(4, OffsetRange{From: 4, To: 5})
+	noError(t, r.AcceptLoss(OffsetRange{From: 4, To: 5}, nil)) // unlike a repair from a copy, this always replaces the state
+	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Producer: &protocol.Producer{ID: 1}, Transactional: true}, protocol.Record{})
+	noError(t, err)
+	_, err = appendAsLeader(r.Log, batch, AppendOptions{RequestVersion: 12, Verification: v})
 	if !errors.Is(err, protocol.ErrNotEnoughReplicas) {
 		t.Errorf("the batch gets %v, want an error that producers retry", err)
 	}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -32,14 +34,14 @@ type sectorFile struct {
 
 func (w *sectorFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	f, err := w.FS.OpenFile(name, flag, perm)
-	if err != nil || !strings.HasSuffix(name, logSuffix) {
+	if err != nil || !strings.HasSuffix(name, segment.LogSuffix) {
 		return f, err
 	}
 	return sectorFile{f, w, name}, nil
 }
 
 func (f sectorFile) ReadAt(p []byte, pos int64) (int, error) {
-	if bad := f.fsys.badPage * pageSize; f.path == f.fsys.badPath && pos < bad+pageSize && bad < pos+int64(len(p)) {
+	if bad := f.fsys.badPage * vfs.PageSize; f.path == f.fsys.badPath && pos < bad+vfs.PageSize && bad < pos+int64(len(p)) {
 		return 0, &fs.PathError{Op: "read", Path: f.path, Err: syscall.EIO}
 	}
 	f.fsys.readBytes += int64(len(p))
@@ -70,7 +72,7 @@ func newAgedLog(t *testing.T, valueSize int) *agedLog {
 	for i := range agedLogEnd / 2 {
 		noError(t, errorOf(appendAsLeader(a.Log, testBatch(t, 2, valueSize, int64(1000*i)), AppendOptions{LeaderEpoch: 3})))
 	}
-	a.setHighWatermark(agedLogEnd)
+	producersOf(a.Log).SetHighWatermark(agedLogEnd)
 	noError(t, a.Flush())
 	a.age()
 	return a
@@ -82,21 +84,21 @@ func (a *agedLog) open() *Manager {
 	})
 }
 
-func (a *agedLog) age() { a.clock.advance(2 * trustPeriod) }
+func (a *agedLog) age() { a.clock.advance(2 * segment.TrustPeriod) }
 
 // restart stops the manager, calls whileStopped, and starts another.
 func (a *agedLog) restart(whileStopped func()) {
-	mustClose(a.t, a.manager)
+	mustClose(a.t, managerOf(a.Log))
 	whileStopped()
 	a.Log = a.open().Get(testPartition)
 }
 
 func (a *agedLog) path(base int64, suffix string) string {
-	return filepath.Join("/d/t-0", segmentName(base, suffix))
+	return filepath.Join("/d/t-0", segment.FileName(base, suffix))
 }
 
 func (a *agedLog) change(base int64, change func(b []byte) []byte) {
-	a.disk.damage(a.t, a.path(base, logSuffix), change)
+	a.disk.damage(a.t, a.path(base, segment.LogSuffix), change)
 }
 
 func (a *agedLog) flip(base int64, pos int, bit int) {
@@ -159,7 +161,7 @@ func TestNoChangedBitOfAnOldBatchIsServed(t *testing.T) {
 				t.Fatalf("offset %d, byte %d, bit %d: %v", offset, bit/8, bit%8, err)
 			}
 			a.flip(base, pos, bit%8)
-			noError(t, a.clearDamage(offset, offset+2))
+			noError(t, filesOf(a.Log).ClearDamage(offset, offset+2))
 			a.age()
 		}
 	}
@@ -168,8 +170,8 @@ func TestNoChangedBitOfAnOldBatchIsServed(t *testing.T) {
 func TestLostBytesAreDamageUntilTheLossIsAccepted(t *testing.T) {
 	const valueSize = 2000
 	removeSegment := func(a *agedLog) {
-		for _, suffix := range segmentSuffixes {
-			noError(t, removeIfExists(a.disk, a.path(10, suffix)))
+		for _, suffix := range segment.Suffixes {
+			noError(t, vfs.RemoveIfExists(a.disk, a.path(10, suffix)))
 		}
 	}
 	for _, tt := range []struct {
@@ -186,12 +188,12 @@ func TestLostBytesAreDamageUntilTheLossIsAccepted(t *testing.T) {
 		}},
 		{"an empty file", 10, 20, func(a *agedLog) { a.restart(func() { a.change(10, func([]byte) []byte { return nil }) }) }},
 		{"a segment that vanishes", 10, 20, func(a *agedLog) {
-			a.manager.RunIdleClose()
-			a.manager.RunIdleClose()
+			managerOf(a.Log).RunIdleClose()
+			managerOf(a.Log).RunIdleClose()
 			removeSegment(a)
 		}},
 		{"a segment that is missing at the start", 10, 20, func(a *agedLog) { a.restart(func() { removeSegment(a) }) }},
-		{"a bad sector", 10, 14, func(a *agedLog) { a.fsys.badPath, a.fsys.badPage = a.path(10, logSuffix), 0 }},
+		{"a bad sector", 10, 14, func(a *agedLog) { a.fsys.badPath, a.fsys.badPage = a.path(10, segment.LogSuffix), 0 }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			a := newAgedLog(t, valueSize)
@@ -199,14 +201,14 @@ func TestLostBytesAreDamageUntilTheLossIsAccepted(t *testing.T) {
 			tt.damage(a)
 			noError(t, a.wantOnlyDamaged(intact, tt.from, tt.to, 1<<20))
 			a.restart(func() {})
-			a.manager.recheckDamage()
+			managerOf(a.Log).recheckDamage()
 			if len(a.Damage()) != 1 {
 				t.Fatalf("after a restart the damage is %v", a.Damage())
 			}
 			if _, err := a.OffsetForTimestamp(500*tt.from, UpToLogEnd); !errors.Is(err, ErrDamaged) {
 				t.Errorf("the search for a damaged record gives %v", err)
 			}
-			noError(t, a.AcceptLoss(0, agedLogEnd))
+			noError(t, markAccepted(a.Log, 0, agedLogEnd))
 			a.restart(func() {})
 			got, _, err := a.readFrom(0, 1<<20)
 			want := slices.Concat(intact[:int(tt.from)/2*a.batchSize], intact[int(tt.to)/2*a.batchSize:])
@@ -217,7 +219,7 @@ func TestLostBytesAreDamageUntilTheLossIsAccepted(t *testing.T) {
 				t.Errorf("the search for a lost record finds %d, %v", found.Offset, err)
 			}
 			a.config.Compact = true
-			noError(t, a.manager.RunCompaction(t.Context()))
+			noError(t, managerOf(a.Log).RunCompaction(t.Context()))
 			if got := readAll(t, a.Log, 1<<20); !slices.Equal(got, []int64{32, 33}) {
 				t.Errorf("compaction leaves the offsets %v", got)
 			}
@@ -241,11 +243,11 @@ func TestSearchByTimestampPassesNoUnknownDamage(t *testing.T) {
 func TestChangedIndexHidesNoRecord(t *testing.T) {
 	a := newAgedLog(t, 4)
 	intact := a.intactBatches()
-	path := a.path(10, indexSuffix)
+	path := a.path(10, segment.IndexSuffix)
 	for bit := range 8 * len(contentOf(t, a.disk, path)) {
 		flip := func(b []byte) []byte { b[bit/8] ^= 1 << (bit % 8); return b }
-		a.manager.RunIdleClose()
-		a.manager.RunIdleClose()
+		managerOf(a.Log).RunIdleClose()
+		managerOf(a.Log).RunIdleClose()
 		a.disk.damage(t, path, flip)
 		if got, _, err := a.readFrom(0, 1); err != nil || !bytes.Equal(got, intact) {
 			t.Fatalf("bit %d: %d of %d bytes are served, then %v", bit, len(got), len(intact), err)
@@ -258,12 +260,12 @@ func TestCompactionWaitsForTheRepairAndItsGapsAreNoDamage(t *testing.T) {
 	a := newAgedLog(t, 4)
 	a.config.Compact = true
 	a.flip(10, 2*a.batchSize+15, 2) // the leader epoch, which a rewrite would keep
-	if err := a.manager.RunCompaction(t.Context()); !errors.Is(err, ErrDamaged) || len(a.Damage()) != 1 {
+	if err := managerOf(a.Log).RunCompaction(t.Context()); !errors.Is(err, ErrDamaged) || len(a.Damage()) != 1 {
 		t.Fatalf("compaction gives %v, and the damage is %v", err, a.Damage())
 	}
 	a.flip(10, 2*a.batchSize+15, 2)
-	a.manager.recheckDamage()
-	noError(t, a.manager.RunCompaction(t.Context()))
+	managerOf(a.Log).recheckDamage()
+	noError(t, managerOf(a.Log).RunCompaction(t.Context()))
 	a.config.Compact = false
 	a.restart(func() { noError(t, a.disk.Remove(filepath.Join("/d", CleanerOffsetCheckpointName))) })
 	if got := readAll(t, a.Log, 1); !slices.Equal(got, []int64{32, 33}) {
@@ -287,20 +289,20 @@ func TestLostAbortMarkerCostsNoCommittedRecord(t *testing.T) {
 		protocol.SetBatchOffset(batch, offset, 3)
 		noError(t, errorOf(a.AppendAsFollower(batch, 3)))
 	}
-	a.setHighWatermark(39)
+	producersOf(a.Log).SetHighWatermark(39)
 	a.age()
 	a.flip(35, 70, 0)
 	if _, _, err := a.readFrom(34, 1); !errors.Is(err, ErrDamaged) {
 		t.Fatal(err)
 	}
-	noError(t, a.AcceptLoss(35, 36))
+	noError(t, markAccepted(a.Log, 35, 36))
 	data, err := a.ReadLocal(35, 1<<20, UpToLastStable, true)
 	data.Region.Release()
 	if err != nil || data.NextOffset != 37 || len(data.AbortedTransactions) > 0 {
 		t.Errorf("a read up to %d lists the aborted transactions %v, %v", data.NextOffset, data.AbortedTransactions, err)
 	}
 	a.config.Compact = true
-	noError(t, a.manager.RunCompaction(t.Context()))
+	noError(t, managerOf(a.Log).RunCompaction(t.Context()))
 	if got := readAll(t, a.Log, 1); slices.Contains(got, 34) || !slices.Contains(got, 36) {
 		t.Errorf("compaction leaves the offsets %v", got)
 	}
@@ -308,8 +310,8 @@ func TestLostAbortMarkerCostsNoCommittedRecord(t *testing.T) {
 
 func TestRetentionKeepsMissingRecordsUntilTheyExpire(t *testing.T) {
 	a := newAgedLog(t, 4)
-	a.restart(func() { noError(t, a.disk.Remove(a.path(10, logSuffix))) })
-	a.setHighWatermark(agedLogEnd)
+	a.restart(func() { noError(t, a.disk.Remove(a.path(10, segment.LogSuffix))) })
+	producersOf(a.Log).SetHighWatermark(agedLogEnd)
 	if _, _, err := a.readFrom(0, 1<<20); !errors.Is(err, ErrDamaged) {
 		t.Fatal(err)
 	}
@@ -329,7 +331,7 @@ func TestOnlyOldRecordsAreReadForTheirChecksum(t *testing.T) {
 		data.Region.Release()
 		return a.fsys.readBytes - before
 	}
-	const headers = 8 * scanWindow
+	const headers = 8 * segment.ScanWindow
 	size := int64(2 * a.batchSize)
 	if first, next := cost(12), cost(16); first < size || first > size+headers || next < size || next > size+headers {
 		t.Errorf("two reads of %d old bytes read %d and %d", size, first, next)
@@ -351,7 +353,7 @@ func TestBackgroundCheckGoesOnAfterARestart(t *testing.T) {
 	a := newAgedLog(t, 50_000)
 	a.flip(0, 100, 0)
 	a.flip(20, 4*a.batchSize+100, 0)
-	c := a.manager.loadCheck()
+	c := managerOf(a.Log).loadCheck()
 	c.step(7 * int64(a.batchSize))
 	c.save()
 	if d := a.Damage(); len(d) != 1 || d[0].From != 0 {
@@ -359,14 +361,14 @@ func TestBackgroundCheckGoesOnAfterARestart(t *testing.T) {
 	}
 	a.restart(func() {})
 	a.fsys.readBytes = 0
-	c = a.manager.loadCheck()
+	c = managerOf(a.Log).loadCheck()
 	counted := c.step(1 << 40)
 	c.save()
 	// It has ten batches left, reads a damaged one twice, and looks at the known damage again.
 	if d := a.Damage(); len(d) != 2 || d[1].From != 28 || a.fsys.readBytes > 16*int64(a.batchSize) || counted != minCheckedPerRound {
 		t.Errorf("the rest of the round reads %d batches, counts %d bytes, and finds %v", a.fsys.readBytes/int64(a.batchSize), counted, d)
 	}
-	if c := a.manager.loadCheck(); c.offset != 0 {
+	if c := managerOf(a.Log).loadCheck(); c.offset != 0 {
 		t.Errorf("the next round begins at %d", c.offset)
 	}
 }
@@ -379,8 +381,8 @@ func TestBackgroundCheckReadsRealFiles(t *testing.T) {
 	for range 40 {
 		mustAppend(t, l, testBatch(t, 1, 10_001, 1))
 	}
-	clock.advance(2 * trustPeriod)
-	f, err := os.OpenFile(filepath.Join(l.Dir(), segmentName(0, logSuffix)), os.O_WRONLY, 0)
+	clock.advance(2 * segment.TrustPeriod)
+	f, err := os.OpenFile(filepath.Join(l.Dir(), segment.FileName(0, segment.LogSuffix)), os.O_WRONLY, 0)
 	noError(t, err)
 	defer f.Close()
 	noError(t, errorOf(f.WriteAt([]byte{0}, l.Size()-100)))
@@ -400,7 +402,7 @@ func TestGapThatARepairLeavesInACompactedLogStaysDamage(t *testing.T) {
 	for _, offset := range []int64{0, 2} {
 		noError(t, errorOf(l.AppendAsFollower(keyedAt(t, offset, 0, "k", "v"), 0)))
 	}
-	noError(t, l.noteDamage(Damage{From: 0, To: 2, Cause: "bad bytes"}))
+	noError(t, filesOf(l).AddDamage(Damage{From: 0, To: 2, Cause: "bad bytes"}))
 	m.recheckDamage()
 	if len(l.Damage()) == 0 {
 		t.Error("the gap counts as the work of compaction")

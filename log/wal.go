@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -73,7 +74,7 @@ func OpenWAL(fsys FS, dir string, segmentSize int64) (*WAL, error) {
 		if !IsSegmentName(f.Name()) {
 			continue
 		}
-		base, _, _ := parseSegmentName(f.Name())
+		base, _, _ := segment.ParseFileName(f.Name())
 		s, err := w.openSegment(base, os.O_RDWR)
 		if err == nil {
 			err = s.findBatches()
@@ -85,15 +86,9 @@ func OpenWAL(fsys FS, dir string, segmentSize int64) (*WAL, error) {
 	return w, nil
 }
 
-// IsSegmentName reports whether a file name is that of a segment's batches: 20 digits and ".log".
-func IsSegmentName(name string) bool {
-	base, _, ok := parseSegmentName(name)
-	return ok && name == segmentName(base, logSuffix)
-}
-
-// openSegment opens a file, and adds it as the newest segment.
+// segment.Handle opens a file, and adds it as the newest segment.
 func (w *WAL) openSegment(baseOffset int64, flag int) (*walSegment, error) {
-	path := filepath.Join(w.dir, segmentName(baseOffset, logSuffix))
+	path := filepath.Join(w.dir, segment.FileName(baseOffset, segment.LogSuffix))
 	file, err := w.fs.OpenFile(path, flag, 0o644)
 	if err != nil {
 		return nil, err
@@ -112,17 +107,17 @@ func (s *walSegment) findBatches() error {
 		return err
 	}
 	s.fileSize = info.Size()
-	scan := newBatchScanner(scanWindow)
-	scan.reset(s.file, s.path, 0, s.fileSize)
+	scan := segment.NewScanner(segment.ScanWindow)
+	scan.Reset(s.file, s.path, 0, s.fileSize)
 	for {
-		more, err := scan.scan()
-		if isCorruptBatch(err) {
+		more, err := scan.Scan()
+		if segment.IsCorruptBatch(err) {
 			return nil
 		}
 		if !more {
 			return err
 		}
-		s.ends = append(s.ends, scan.header.end())
+		s.ends = append(s.ends, scan.Header.End())
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
 // advisedFS records the advice that its files get about the page cache.
@@ -35,7 +37,7 @@ func (f advisedFile) StartWriteback(offset, n int64) {
 }
 
 func (f advisedFile) Uncache(offset, n int64) {
-	if offset > f.fs.uncached || offset+n > f.fs.written-writebackLag {
+	if offset > f.fs.uncached || offset+n > f.fs.written-segment.WritebackLag {
 		f.fs.t.Errorf("%d bytes at %d are to leave the cache; %d have left, and %d are written", n, offset, f.fs.uncached, f.fs.written)
 	}
 	f.fs.uncached = offset + n
@@ -56,7 +58,7 @@ func TestWritebackLeavesOnlyTheEndOfALogInThePageCache(t *testing.T) {
 		size += int64(len(batch))
 		l.StartWriteback(int64(len(batch)))
 	}
-	if size-fsys.written >= writebackUnit || size-fsys.uncached >= 2*writebackUnit+writebackLag {
+	if size-fsys.written >= segment.WritebackUnit || size-fsys.uncached >= 2*segment.WritebackUnit+segment.WritebackLag {
 		t.Errorf("of %d bytes, %d are written and %d have left the cache", size, fsys.written, fsys.uncached)
 	}
 }

@@ -70,7 +70,7 @@ func (p *Partition) CanAcknowledge(a Acknowledgement) bool {
 	if err != nil || (l.DurableOffset() < a.Offset && p.mustSyncBeforeAck(l, a)) {
 		return false
 	}
-	if p.syncedEnd.Load() < a.Offset && p.mustSyncToCommit(l) {
+	if p.durableEnd.Load() < a.Offset && p.mustSyncToCommit(l) {
 		return false // the sync has ended, but the high watermark does not reflect that yet
 	}
 	return !a.Replicated || (l.HighWatermark() >= a.Offset && p.LeadsIn(a.LeaderEpoch))

@@ -108,7 +108,7 @@ func (p *Partition) onSynced(err error) {
 		}
 		return
 	}
-	if p.syncedEnd.Load() != l.DurableOffset() { // one sync ends the waits of many appends
+	if p.durableEnd.Load() != l.DurableOffset() { // one sync ends the waits of many appends
 		p.stepLeader(leaderEpoch, event{kind: synced}, 0)
 	}
 }

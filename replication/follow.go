@@ -45,10 +45,10 @@ func (p *Partition) appendFromLeader(leaderEpoch int32, batches []byte, leaderHi
 		l.SetLeaderAcks(false) // the leader has all that this log had before
 		p.Traffic.ReplicationBytesIn.Add(int64(info.Size))
 		// The leader's high watermark waits for every in-sync replica. So if it has already passed these batches, this replica is not in
-		// sync, and is copying old records. Old records can name millions of producers that expired long ago. NoteCopied lets the log
+		// sync, and is copying old records. Old records can name millions of producers that expired long ago. MarkCopied lets the log
 		// forget those producers, which would otherwise fill the memory.
 		if info.Size > 0 && info.FirstOffset < leaderHighWatermark {
-			l.NoteCopied(leaderHighWatermark)
+			l.MarkCopied(leaderHighWatermark)
 		}
 	}
 	p.leaderHighWatermark.Store(leaderHighWatermark)
@@ -77,7 +77,7 @@ func (c *logStartChanges) add(p *Partition, leaderStart int64) {
 	if err != nil {
 		return
 	}
-	if start, isHigher := l.NoteLeaderStart(leaderStart); isHigher {
+	if start, isHigher := l.SetLeaderStart(leaderStart); isHigher {
 		c.changes = append(c.changes, log.StartChange{Log: l, Offset: start})
 		c.partitions = append(c.partitions, p)
 	}

@@ -75,8 +75,8 @@ type Partition struct {
 	// firstEpoch is the leader epoch in which the current leadership began; see LeadsSince. It is stored before the new role too.
 	firstEpoch atomic.Int32
 	// The high watermark is the lower of two offsets if the leader has to sync; see durable.go. replicatedEnd is how far the followers have
-	// the records, and syncedEnd is the log's durable offset. Both are as of the last stepLeader, and are stored with leaderMu held.
-	replicatedEnd, syncedEnd atomic.Int64
+	// the records, and durableEnd is the log's durable offset. Both are as of the last stepLeader, and are stored with leaderMu held.
+	replicatedEnd, durableEnd atomic.Int64
 
 	lastOutcome    atomic.Pointer[claimOutcome]              // the result of the latest finished [Confirmation] of leadership; may be nil
 	reportedLeader atomic.Pointer[protocol.LeaderIDAndEpoch] // the newest leader that a witness has reported, see [Confirmation]; may be nil
@@ -250,40 +250,20 @@ func (p *Partition) IsCaughtUp() bool {
 // Append writes records as the leader. requiredAcks is the producer's acks setting. If it is -1, nothing is written unless
 // at least min.insync.replicas replicas are in sync.
 func (p *Partition) Append(records []byte, requiredAcks int16, opts log.AppendOptions) (log.AppendInfo, error) {
-	info, err := p.append(records, requiredAcks, opts)
-	if err == nil && !info.Duplicate {
-		p.onAppended(info.LeaderEpoch, info.FirstOffset, int64(info.Size), int64(info.RecordCount))
-		p.syncAppended(opts.DefersSync)
-	}
-	return info, err
-}
-
-func (p *Partition) append(records []byte, requiredAcks int16, opts log.AppendOptions) (log.AppendInfo, error) {
-	// Check for a hand-over before taking the gate. If a disk hangs, stopAppends may be waiting for the write lock, and new
-	// readers would block behind it. mayAppend checks again with the gate held.
-	if p.appendsStopped.Load() {
-		return log.AppendInfo{}, protocol.ErrNotLeaderOrFollower
-	}
-	p.gate.RLock()
-	defer p.gate.RUnlock()
-	l, role, err := p.Leader(-1)
-	if err != nil {
-		return log.AppendInfo{}, err
-	}
-	if opts.LeaderEpoch >= 0 && opts.LeaderEpoch != role.LeaderEpoch {
-		return log.AppendInfo{}, protocol.ErrFencedLeaderEpoch
-	}
-	if err := p.mayAppend(role, requiredAcks, opts.Origin); err != nil {
-		return log.AppendInfo{}, err
-	}
-	opts.LeaderEpoch, opts.Mirrored = role.LeaderEpoch, role.mirroredRange()
-	return l.Append(records, opts)
+	group := [1]log.GroupAppend{{Records: records, Options: opts}}
+	p.appendGroup(group[:], requiredAcks, opts.LeaderEpoch)
+	return group[0].Info, group[0].Err
 }
 
 // AppendGroup appends several writes of clients, like a call of Append for each element of group, but is cheaper. See
 // [log.Log.AppendGroup]. It overwrites the leader epoch in each element's options with the current epoch.
 func (p *Partition) AppendGroup(group []log.GroupAppend, requiredAcks int16) {
-	if err := p.appendGroup(group, requiredAcks); err != nil {
+	p.appendGroup(group, requiredAcks, -1)
+}
+
+// appendGroup appends writes of one origin, of which there is at least one. If leaderEpoch is not negative, it must be the current one.
+func (p *Partition) appendGroup(group []log.GroupAppend, requiredAcks int16, leaderEpoch int32) {
+	if err := p.appendAsLeader(group, requiredAcks, leaderEpoch); err != nil {
 		for i := range group {
 			group[i].Err = err
 		}
@@ -304,22 +284,27 @@ func (p *Partition) AppendGroup(group []log.GroupAppend, requiredAcks int16) {
 	}
 }
 
-func (p *Partition) appendGroup(group []log.GroupAppend, requiredAcks int16) error {
+// appendAsLeader returns the reason why the whole group is rejected, or nil if the log has decided on each element.
+func (p *Partition) appendAsLeader(group []log.GroupAppend, requiredAcks int16, leaderEpoch int32) error {
+	// Check for a hand-over before taking the gate. If a disk hangs, stopAppends may be waiting for the write lock, and new
+	// readers would block behind it. mayAppend checks again with the gate held.
 	if p.appendsStopped.Load() {
 		return protocol.ErrNotLeaderOrFollower
 	}
 	p.gate.RLock()
 	defer p.gate.RUnlock()
 	l, role, err := p.Leader(-1)
-	if err == nil {
-		err = p.mayAppend(role, requiredAcks, log.OriginClient)
-	}
 	if err != nil {
 		return err
 	}
+	if leaderEpoch >= 0 && leaderEpoch != role.LeaderEpoch {
+		return protocol.ErrFencedLeaderEpoch
+	}
+	if err := p.mayAppend(role, requiredAcks, group[0].Options.Origin); err != nil {
+		return err
+	}
 	for i := range group {
-		group[i].Options.LeaderEpoch = role.LeaderEpoch
-		group[i].Options.Mirrored = role.mirroredRange()
+		group[i].Options.LeaderEpoch, group[i].Options.Mirrored = role.LeaderEpoch, role.mirroredRange()
 	}
 	l.AppendGroup(group)
 	return nil
@@ -439,7 +424,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	if !moved && reached > l.HighWatermark() {
 		p.isSettled.Store(false) // the log is out of service; the next tick tries again
 	}
-	p.syncedEnd.Store(durable) // after the high watermark, so that a writer that CanAcknowledge lets go can read its records
+	p.durableEnd.Store(durable) // after the high watermark, so that a writer that CanAcknowledge lets go can read its records
 	p.leaderMu.Unlock()
 
 	// The rest runs without leaderMu, because callbacks may call the partition. The log already has its new high watermark, so a

@@ -7,10 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // A follower that was offline may hold a record whose tombstone or abort marker the leader has since removed by compaction. If
@@ -282,7 +283,7 @@ func (p *followedPartition) rewind(l *log.Log, offset int64) error {
 	return truncateErr
 }
 
-// beginRecopy gives a follower an empty log, and keeps the old one as a [log.StaleLog].
+// beginRecopy gives a follower an empty log, and keeps the old one as a [log.OldLog].
 func (m *Manager) beginRecopy(p *Partition, leaderEpoch int32) error {
 	// Hold m.applying, so that no command makes the replica the leader or deletes it while its log is replaced.
 	m.applying.Lock()
@@ -378,9 +379,9 @@ func (m *Manager) finishRecopies() {
 	}
 	defer m.applying.Unlock()
 	for _, stale := range m.opts.Logs.StaleLogs() {
-		p := m.GetByID(stale.TopicID, stale.Partition.Partition)
+		p := m.GetByID(stale.TopicID, stale.Partition)
 		if stale.TopicID.IsZero() {
-			p = m.Get(stale.Partition.Topic, stale.Partition.Partition)
+			p = m.Get(stale.Topic, stale.Partition)
 		}
 		if p == nil || !p.isInSync(p.brokerID) || p.Lag() > 0 {
 			continue
@@ -389,12 +390,12 @@ func (m *Manager) finishRecopies() {
 		if err != nil || l.Err() != nil {
 			continue
 		}
-		switch {
-		case !stale.IsReplaced(), slices.ContainsFunc(m.opts.Logs.StaleLogsOf(l), func(s log.StaleLog) bool { return !s.IsReplaced() }):
+		switch isCovered, isDurable := l.Covers(stale); {
+		case !stale.IsReplaced(), slices.ContainsFunc(m.opts.Logs.StaleLogsOf(l), func(s log.OldLog) bool { return !s.IsReplaced() }):
 			// The ISR lists this replica, but that may be out of date: the new log has not yet replaced all of its stale logs. Keep them.
-		case !stale.IsCoveredBy(l):
+		case !isCovered:
 			_ = m.opts.Logs.SaveStale(stale) // the error is logged, and the next call tries again
-		case !stale.IsDurableIn(l):
+		case !isDurable:
 			p.startSync(l)
 		default:
 			if err := m.opts.Logs.DeleteStale(stale); err == nil {

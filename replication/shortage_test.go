@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"slices"
@@ -177,8 +178,10 @@ func TestLastRecordIsReadableAfterAShortage(t *testing.T) {
 		c.Replicas = []int32{1}
 		p := mustApply(t, m, c)
 		appendTo(t, p, "a")
-		info, err := p.append(testBatch(t, "b"), 1, log.AppendOptions{LeaderEpoch: -1, RequestVersion: 9})
-		if err != nil {
+		group := []log.GroupAppend{{Records: testBatch(t, "b"), Options: log.AppendOptions{RequestVersion: 9}}}
+		err := p.appendAsLeader(group, 1, -1)
+		info := group[0].Info
+		if err := cmp.Or(err, group[0].Err); err != nil {
 			t.Fatal(err)
 		}
 		repair := failForAMoment(t, p, disk)

@@ -208,7 +208,7 @@ func compareStreamed(a, b *streamedPartition) int { return compareNames(a.Partit
 
 // noteLeaderStart queues a partition for followLogStarts if the leader's log start offset allows it to delete records.
 func (r *streamReceiver) noteLeaderStart(p *streamedPartition, l *log.Log) {
-	if _, isHigher := l.NoteLeaderStart(p.leaderStart); isHigher {
+	if _, isHigher := l.SetLeaderStart(p.leaderStart); isHigher {
 		r.startsDue[p] = struct{}{}
 		signal(r.startsWake)
 	}

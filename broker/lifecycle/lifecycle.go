@@ -180,7 +180,7 @@ func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 		n.Logger.Warn("data directories that this broker had are missing or were emptied; partitions without another in-sync replica stay offline",
 			"directoryIds", gone, "replicas", missing, "offline", alone)
 	}
-	n.opts.Logs.NoteAbsentDirs(gone)
+	n.opts.Logs.SetAbsentDirs(gone)
 	return absent
 }
 

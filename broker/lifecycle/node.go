@@ -81,7 +81,7 @@ func (n *Node) IsDirected() bool { return n.opts.Directed && !n.directionEnded.L
 // EndDirection makes the node continue its registration in ZooKeeper, which has this epoch, at the controllers.
 func (n *Node) EndDirection(epoch int64) {
 	n.epoch.Store(epoch)
-	n.opts.Logs.NoteBrokerEpoch(epoch)
+	n.opts.Logs.SetBrokerEpoch(epoch)
 	n.directionEnded.Store(true)
 }
 

@@ -27,7 +27,7 @@ func (n *Node) previousEpoch() int64 {
 func (n *Node) setEpoch(epoch int64) {
 	n.epoch.Store(epoch)
 	if n.opts.Clustered && !n.IsDirected() {
-		n.opts.Logs.NoteBrokerEpoch(epoch)
+		n.opts.Logs.SetBrokerEpoch(epoch)
 	}
 }
 

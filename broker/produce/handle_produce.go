@@ -141,10 +141,10 @@ func (p *produce) appendAll(checked checkedRequest) {
 				err = p.append(partition, records, opts, out, &counts)
 			}
 			// The producer may retry the rejected batch, and may have sent later batches already. A log that does not know the producer yet
-			// would accept them, and they would overtake the retry. NoteRejected makes the log reject them instead. The call is not needed
+			// would accept them, and they would overtake the retry. RecordRejected makes the log reject them instead. The call is not needed
 			// if the whole request is invalid (checked.err), because its retry would fail again.
 			if err != nil && checked.err == nil {
-				p.h.logs.NoteRejected(protocol.TopicPartition{Topic: topic.name, Partition: out.Index}, topic.id, records, err)
+				p.h.logs.RecordRejected(protocol.TopicPartition{Topic: topic.name, Partition: out.Index}, topic.id, records, err)
 			}
 			if err != nil {
 				p.failPartition(out, err, len(records))

@@ -145,7 +145,7 @@ func (c *Connection) Flush() {
 		a := &run.group[i]
 		out := &p.resp.Partitions[0]
 		if err := p.onAppended(run.partition, &a.Info, a.Err, out); err != nil {
-			c.h.logs.NoteRejected(run.partition.TopicPartition, run.partition.TopicID, a.Records, err)
+			c.h.logs.RecordRejected(run.partition.TopicPartition, run.partition.TopicID, a.Records, err)
 			p.failPartition(out, err, len(a.Records))
 			c.target = cachedPartition{} // the partition may no longer be on this broker
 		} else {

@@ -353,7 +353,7 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	}
 	if n.logs != nil {
 		if n.apache != nil && n.apache.store != nil {
-			n.logs.NoteBrokerEpoch(n.apache.store.BrokerEpoch())
+			n.logs.SetBrokerEpoch(n.apache.store.BrokerEpoch())
 		}
 		errs = append(errs, closeLogs())
 	}

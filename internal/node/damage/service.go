@@ -178,7 +178,7 @@ func (s *Service) accept(ctx context.Context, _ adminapi.Filter, loss adminapi.L
 // giveUp gives up a range with those of the markers that belong into it.
 func (s *Service) giveUp(l *log.Log, lost log.OffsetRange, markers []log.LostMarker) error {
 	markers = slices.DeleteFunc(slices.Clone(markers), func(m log.LostMarker) bool { return m.Offset < lost.From || m.Offset >= lost.To })
-	if err := l.GiveUp(lost, markers); err != nil {
+	if err := l.AcceptLoss(lost, markers); err != nil {
 		return err
 	}
 	s.Logger.Warn("an operator has given up damaged records, and readers now pass them", "partition", l.Partition(),

@@ -107,12 +107,12 @@ type Manager struct {
 	fetchPace       pace.Limiter
 
 	// Each of these belongs to one task.
-	settling       settling                      // UploadOnce
-	leaderSettling settling                      // TrimLeadersOnce
-	spareSettling  settling                      // FreeDiskOnce
-	asideMarks     map[log.SetAside]downloadMark // FreeDiskOnce
-	backupTick     time.Time                     // BackUpOnce: the time since which each backup is due
-	gc             gcState                       // CollectGarbage
+	settling       settling                    // UploadOnce
+	leaderSettling settling                    // TrimLeadersOnce
+	spareSettling  settling                    // FreeDiskOnce
+	asideMarks     map[log.OldLog]downloadMark // FreeDiskOnce
+	backupTick     time.Time                   // BackUpOnce: the time since which each backup is due
+	gc             gcState                     // CollectGarbage
 
 	mu          sync.Mutex // a leaf lock
 	leaderships map[metadata.PartitionID]*leadership
@@ -149,7 +149,7 @@ func New(opts Options) *Manager {
 		started:    opts.Now(),
 		keyChanged: make(chan struct{}, 1),
 		readers:    make(chan struct{}, downloadsPerReader*max(1, s.ReaderThreads)),
-		asideMarks: map[log.SetAside]downloadMark{},
+		asideMarks: map[log.OldLog]downloadMark{},
 		failures:   map[string]Failure{},
 		runs:       map[string]*taskRun{},
 	}

@@ -198,7 +198,7 @@ func (r *refill) appendBatch(h *protocol.RecordBatch, batch []byte) (err error) 
 		}
 	}
 	_, err = r.log.AppendFetched(batch, r.remote.StartOffset, r.log.LeaderEpoch())
-	r.log.NoteCopied(r.log.LogEndOffset())
+	r.log.MarkCopied(r.log.LogEndOffset())
 	return err
 }
 

@@ -32,7 +32,7 @@ type spareRange struct {
 	from, to int64
 	// Exactly one of these is set.
 	follower *log.Log
-	aside    *log.SetAside
+	aside    *log.OldLog
 
 	// Set by verifySpareRange: the store has the offsets below seen, and err stopped the verification there.
 	seen int64
@@ -89,9 +89,9 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 // watermark.
 func (m *Manager) spareRanges() (spare []*spareRange) {
 	asides := m.opts.Logs.Asides()
-	maps.DeleteFunc(m.asideMarks, func(aside log.SetAside, _ downloadMark) bool { return !slices.Contains(asides, aside) })
+	maps.DeleteFunc(m.asideMarks, func(aside log.OldLog, _ downloadMark) bool { return !slices.Contains(asides, aside) })
 	for _, aside := range asides {
-		r := &spareRange{id: partitionOf(aside), from: aside.From, to: aside.To, aside: &aside, seen: aside.From}
+		r := &spareRange{id: partitionOf(aside), from: aside.StartOffset, to: aside.EndOffset, aside: &aside, seen: aside.StartOffset}
 		spare = append(spare, r)
 	}
 	var starts []log.StartChange
@@ -206,15 +206,15 @@ func (m *Manager) saveUntieredAsides() error {
 }
 
 // saveAside turns a directory into a saved tail. This package never looks at it again, and uploads nothing from it.
-func (m *Manager) saveAside(aside log.SetAside) error {
+func (m *Manager) saveAside(aside log.OldLog) error {
 	path, err := m.opts.Logs.SaveAside(aside)
 	if err == nil {
 		m.opts.Logger.Error("the object store lacks records that a replica has given up, so their files are kept",
-			"offset", aside.From, "end", aside.To, "savedTo", path)
+			"offset", aside.StartOffset, "end", aside.EndOffset, "savedTo", path)
 	}
 	return err
 }
 
-func partitionOf(aside log.SetAside) metadata.PartitionID {
+func partitionOf(aside log.OldLog) metadata.PartitionID {
 	return metadata.PartitionID{TopicID: aside.TopicID, Partition: aside.Partition}
 }

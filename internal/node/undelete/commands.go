@@ -58,14 +58,14 @@ func (s *Service) reportKeptLogs(_ context.Context, _ adminapi.Filter, in admina
 	}
 	logs := []adminapi.KeptLog{}
 	for _, k := range s.Logs.KeptLogs() {
-		if k.TopicID == id && k.HasFiles() {
+		if k.TopicID == id && s.Logs.HasFiles(k) {
 			logs = append(logs, describeKept(k))
 		}
 	}
 	return logs, nil
 }
 
-func describeKept(k *log.KeptLog) adminapi.KeptLog {
+func describeKept(k log.OldLog) adminapi.KeptLog {
 	return adminapi.KeptLog{Partition: k.Partition, LastEpoch: k.LastEpoch, MayBeShort: k.MayBeShort,
 		OffsetRange: metadata.OffsetRange{From: k.StartOffset, To: k.EndOffset}}
 }

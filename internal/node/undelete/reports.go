@@ -106,7 +106,7 @@ func (s *Service) reportAllKeptLogs(ctx context.Context, _ adminapi.Filter, in a
 	selected, byID := selectDeleted(s.freshImage(ctx), in), map[string][]adminapi.KeptLog{}
 	s.Logs.EvictKept()
 	for _, k := range s.Logs.KeptLogs() {
-		if selected[k.TopicID] != nil && k.HasFiles() {
+		if selected[k.TopicID] != nil && s.Logs.HasFiles(k) {
 			id := k.TopicID.String()
 			byID[id] = append(byID[id], describeKept(k))
 		}

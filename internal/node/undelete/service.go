@@ -172,7 +172,7 @@ func (s *Service) deleteKeptLogs() {
 	defer s.deleting.Unlock()
 	kept := s.Logs.KeptLogs()
 	image, now := s.Store.Image(), s.expiryTime()
-	byVerdict := map[keptFilesVerdict][]*log.KeptLog{}
+	byVerdict := map[keptFilesVerdict][]log.OldLog{}
 	for _, k := range kept {
 		isInService := false
 		if t := image.TopicByID(k.TopicID); t != nil {

@@ -46,7 +46,7 @@ func OpenEpochCache(fsys vfs.FS, dir string) (*EpochCache, error) {
 	c := &EpochCache{}
 	read, err := ParseEpochs(b)
 	if err == nil {
-		read, c.verified, err = cutEpochChecksum(read)
+		read, c.verified, err = splitEpochChecksum(read)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
@@ -83,9 +83,9 @@ func withEpochChecksum(entries []EpochEntry) []EpochEntry {
 	return append(slices.Clip(entries), EpochEntry{Epoch: entries[len(entries)-1].Epoch, StartOffset: epochChecksumBase + checksum})
 }
 
-// cutEpochChecksum verifies the entries of a file, and returns them without the checksum entry. A file that Apache Kafka wrote
+// splitEpochChecksum verifies the entries of a file, and returns them without the checksum entry. A file that Apache Kafka wrote
 // has no such entry, so isVerified is false.
-func cutEpochChecksum(entries []EpochEntry) (_ []EpochEntry, isVerified bool, err error) {
+func splitEpochChecksum(entries []EpochEntry) (_ []EpochEntry, isVerified bool, err error) {
 	last := len(entries) - 1
 	if last < 1 || (entries[last].Epoch != entries[last-1].Epoch && entries[last].StartOffset < epochChecksumBase) {
 		return entries, false, nil
@@ -208,9 +208,9 @@ func (c *EpochCache) AssignEntry(e EpochEntry) bool {
 	return true
 }
 
-// NoteRecovered records the leader epoch of a batch that recovery has found in the log. If the cache has a different epoch for the
+// AssignRecovered records the leader epoch of a batch that recovery has found in the log. If the cache has a different epoch for the
 // batch's offset, the entries at and after that offset are out of date and are removed.
-func (c *EpochCache) NoteRecovered(epoch int32, baseOffset int64) {
+func (c *EpochCache) AssignRecovered(epoch int32, baseOffset int64) {
 	if latest, ok := c.Latest(); epoch < 0 || (ok && latest.Epoch == epoch && latest.StartOffset <= baseOffset) {
 		return
 	}

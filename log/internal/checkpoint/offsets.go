@@ -69,7 +69,7 @@ func (c *File) ReadVerified() (offsets map[protocol.TopicPartition]int64, isVeri
 	}
 	entries, err := ParseOffsets(b)
 	if err == nil {
-		entries, isVerified, err = cutChecksumEntry(entries)
+		entries, isVerified, err = splitChecksumEntry(entries)
 	}
 	if err != nil {
 		return nil, false, fmt.Errorf("read %s: %w", c.path, err)
@@ -102,9 +102,9 @@ func checkpointChecksum(entries []PartitionOffset) int64 {
 	return int64(crc32.Checksum(AppendOffsets(nil, entries), castagnoliTable))
 }
 
-// cutChecksumEntry verifies the entries of a file, and returns them without the checksum. A last entry with the right value
+// splitChecksumEntry verifies the entries of a file, and returns them without the checksum. A last entry with the right value
 // is the checksum whatever its name: a damaged name must not make the file pass for one of Apache Kafka.
-func cutChecksumEntry(entries []PartitionOffset) (_ []PartitionOffset, isVerified bool, err error) {
+func splitChecksumEntry(entries []PartitionOffset) (_ []PartitionOffset, isVerified bool, err error) {
 	if len(entries) == 0 {
 		return nil, false, nil
 	}
@@ -185,7 +185,7 @@ func appendCheckpointHeader(dst []byte, count int) []byte {
 // Like Apache Kafka, it treats an empty file, or one with only a version, as having no entries. Errors wrap
 // [ErrCorrupt] and name the line.
 func parseCheckpoint(b []byte, fieldCount int, entry func(fields [][]byte) error) error {
-	line, rest := cutLine(b)
+	line, rest := splitLine(b)
 	if len(b) == 0 {
 		return nil
 	}
@@ -199,7 +199,7 @@ func parseCheckpoint(b []byte, fieldCount int, entry func(fields [][]byte) error
 	if len(rest) == 0 {
 		return nil
 	}
-	line, rest = cutLine(rest)
+	line, rest = splitLine(rest)
 	count, err := parseInt(line, 32)
 	if err != nil || count < 0 {
 		return fmt.Errorf("%w: line 2: %.40q is not a number of entries", ErrCorrupt, line)
@@ -207,7 +207,7 @@ func parseCheckpoint(b []byte, fieldCount int, entry func(fields [][]byte) error
 	read := int64(0)
 	fields := make([][]byte, 0, 4)
 	for ; len(rest) > 0; read++ {
-		line, rest = cutLine(rest)
+		line, rest = splitLine(rest)
 		if fields = splitBlanks(fields[:0], line); len(fields) != fieldCount {
 			return fmt.Errorf("%w: line %d: %.300q does not have %d fields", ErrCorrupt, read+3, line, fieldCount)
 		}
@@ -221,8 +221,8 @@ func parseCheckpoint(b []byte, fieldCount int, entry func(fields [][]byte) error
 	return nil
 }
 
-// cutLine splits b after its first line. The returned line has no line terminator.
-func cutLine(b []byte) (line, rest []byte) {
+// splitLine splits b after its first line. The returned line has no line terminator.
+func splitLine(b []byte) (line, rest []byte) {
 	line, rest, _ = bytes.Cut(b, []byte{'\n'})
 	return bytes.TrimSuffix(line, []byte{'\r'}), rest
 }

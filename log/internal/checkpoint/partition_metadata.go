@@ -51,17 +51,17 @@ func WritePartitionMetadata(fsys vfs.FS, dir string, topicID protocol.UUID) erro
 // ParsePartitionMetadata reads the contents of the file: "version: 0" and "topic_id: "
 // with the id, on a line each. Later versions are read too; they may only add to it.
 func ParsePartitionMetadata(b []byte) (protocol.UUID, error) {
-	first, rest := cutLine(b)
-	second, rest := cutLine(rest)
-	third, _ := cutLine(rest)
-	version, ok := cutField(string(first))
+	first, rest := splitLine(b)
+	second, rest := splitLine(rest)
+	third, _ := splitLine(rest)
+	version, ok := splitField(string(first))
 	if !ok {
 		return protocol.UUID{}, fmt.Errorf("%w: line 1: %.80q has no version", ErrPartitionMetadata, first)
 	}
 	if v, err := parseInt([]byte(version), 32); err != nil || v < 0 {
 		return protocol.UUID{}, fmt.Errorf("%w: line 1: version %.40q is unknown", ErrPartitionMetadata, version)
 	}
-	text, ok := cutField(string(second))
+	text, ok := splitField(string(second))
 	if !ok {
 		return protocol.UUID{}, fmt.Errorf("%w: line 2: %.80q has no topic id", ErrPartitionMetadata, second)
 	}
@@ -78,8 +78,8 @@ func ParsePartitionMetadata(b []byte) (protocol.UUID, error) {
 	return id, nil
 }
 
-// cutField returns the value of a "name: value" line. The colon must be followed by at least one blank.
-func cutField(line string) (value string, ok bool) {
+// splitField returns the value of a "name: value" line. The colon must be followed by at least one blank.
+func splitField(line string) (value string, ok bool) {
 	_, after, found := strings.Cut(line, ":")
 	value = strings.TrimLeft(after, " \t")
 	return value, found && value != after && !strings.Contains(value, ": ")

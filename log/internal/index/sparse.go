@@ -46,11 +46,11 @@ func parseIndexEntry(b []byte, entrySize int) Entry {
 	return Entry{Key: int64(binary.BigEndian.Uint64(b)), Value: binary.BigEndian.Uint32(b[8:])}
 }
 
-// The newest entries of an index, its tail, are kept in memory. When the tail reaches TailMax entries, it is written to
-// the file and shrinks to the newest tailKept.
+// The newest entries of an index are kept in memory. When they number MaxLastEntries, they are written to
+// the file and shrinks to the newest keptLastEntries.
 const (
-	TailMax  = 256
-	tailKept = 128
+	MaxLastEntries  = 256
+	keptLastEntries = 128
 )
 
 // Sparse is the offset or time index of the active segment. The newest entries are in memory, the older ones only in
@@ -68,20 +68,20 @@ type Sparse struct {
 	before *Sparse
 
 	cache   Cache
-	tail    atomic.Pointer[indexTail] // never nil
-	written int                       // entries in the file; guarded by the log's lock
+	last    atomic.Pointer[lastEntries] // never nil
+	written int                         // entries in the file; guarded by the log's lock
 }
 
-// indexTail holds the last entries of an index. Invariant: entries below n never change, so a reader needs no lock.
-// Every change other than an append creates a new tail.
-type indexTail struct {
+// lastEntries holds the last entries of an index. Invariant: entries below n never change, so a reader needs no lock.
+// Every change other than an append creates a new lastEntries.
+type lastEntries struct {
 	base    int // number of entries before entries[0]
 	n       atomic.Int32
 	entries []Entry // allocated in full; only the first n entries are valid
 }
 
-func newIndexTail(base, capacity int, entries []Entry) *indexTail {
-	t := &indexTail{base: base, entries: make([]Entry, max(capacity, len(entries)))}
+func newLastEntries(base, capacity int, entries []Entry) *lastEntries {
+	t := &lastEntries{base: base, entries: make([]Entry, max(capacity, len(entries)))}
 	t.n.Store(int32(copy(t.entries, entries)))
 	return t
 }
@@ -140,7 +140,7 @@ func TruncateAndOpen(fsys vfs.FS, path string, entrySize, count int) (*Sparse, e
 // EmptySparse returns an index whose file does not exist yet.
 func EmptySparse(fsys vfs.FS, path string, entrySize int) *Sparse {
 	x := newSparseIndex(fsys, path, entrySize)
-	x.tail.Store(newIndexTail(0, 0, nil))
+	x.last.Store(newLastEntries(0, 0, nil))
 	return x
 }
 
@@ -170,13 +170,13 @@ func indexFileCount(f vfs.File, entrySize int) (int, error) {
 
 // reload resets the index to the first count entries of the file f.
 func (x *Sparse) reload(f vfs.File, count int) error {
-	base := max(0, count-tailKept)
+	base := max(0, count-keptLastEntries)
 	entries, err := readIndexEntries(f, x.entrySize, base, count)
 	if err != nil {
 		return err
 	}
 	x.written = count
-	x.tail.Store(newIndexTail(base, len(entries), entries))
+	x.last.Store(newLastEntries(base, len(entries), entries))
 	return nil
 }
 
@@ -197,13 +197,13 @@ func readIndexEntries(f vfs.File, entrySize, from, to int) ([]Entry, error) {
 
 // Count returns the number of entries. The caller must hold the log's lock, as for the methods that change the index.
 func (x *Sparse) Count() int {
-	t := x.tail.Load()
+	t := x.last.Load()
 	return t.base + int(t.n.Load())
 }
 
 // Last is the newest entry.
 func (x *Sparse) Last() (Entry, bool) {
-	t := x.tail.Load()
+	t := x.last.Load()
 	if n := t.n.Load(); n > 0 {
 		return t.entries[n-1], true
 	}
@@ -212,7 +212,7 @@ func (x *Sparse) Last() (Entry, bool) {
 
 // Append adds an entry, whose key must be above all others. It reaches the file with the next [Sparse.Write] at the latest.
 func (x *Sparse) Append(e Entry) {
-	t := x.tail.Load()
+	t := x.last.Load()
 	n := int(t.n.Load())
 	if n == len(t.entries) {
 		t = x.makeRoom(t, n)
@@ -222,26 +222,26 @@ func (x *Sparse) Append(e Entry) {
 	t.n.Store(int32(n + 1))
 }
 
-// makeRoom replaces a full tail, and returns the new one. Normally the new tail is twice as large. Once the tail has TailMax
-// entries, makeRoom writes it to the file instead, and keeps only its newer half. If that write fails, the tail grows beyond
-// TailMax, so that no entry is lost. The next call of Write tries again, and returns the error if it fails too.
-func (x *Sparse) makeRoom(t *indexTail, n int) *indexTail {
-	var next *indexTail
+// makeRoom replaces a full buffer, and returns the new one. Normally that is twice as large. Once the buffer has MaxLastEntries
+// entries, makeRoom writes it to the file instead, and keeps only its newer half. If that write fails, the buffer grows beyond
+// MaxLastEntries, so that no entry is lost. The next call of Write tries again, and returns the error if it fails too.
+func (x *Sparse) makeRoom(t *lastEntries, n int) *lastEntries {
+	var next *lastEntries
 	switch {
-	case n < TailMax:
-		next = newIndexTail(t.base, min(TailMax, max(8, 2*n)), t.entries[:n])
+	case n < MaxLastEntries:
+		next = newLastEntries(t.base, min(MaxLastEntries, max(8, 2*n)), t.entries[:n])
 	case x.Write() == nil:
-		next = newIndexTail(t.base+n-tailKept, TailMax, t.entries[n-tailKept:n])
+		next = newLastEntries(t.base+n-keptLastEntries, MaxLastEntries, t.entries[n-keptLastEntries:n])
 	default:
-		next = newIndexTail(t.base, n+TailMax, t.entries[:n])
+		next = newLastEntries(t.base, n+MaxLastEntries, t.entries[:n])
 	}
-	x.tail.Store(next)
+	x.last.Store(next)
 	return next
 }
 
 // Write brings the file up to date, and creates it if there is none.
 func (x *Sparse) Write() error {
-	t := x.tail.Load()
+	t := x.last.Load()
 	n := int(t.n.Load())
 	if x.written == t.base+n && x.written > 0 {
 		return nil
@@ -272,12 +272,12 @@ func (x *Sparse) Write() error {
 
 // Truncate keeps the first count entries, in memory and in the file.
 func (x *Sparse) Truncate(count int) error {
-	t := x.tail.Load()
+	t := x.last.Load()
 	if count >= t.base+int(t.n.Load()) {
 		return nil
 	}
 	if x.written <= count {
-		x.tail.Store(newIndexTail(t.base, 0, t.entries[:count-t.base]))
+		x.last.Store(newLastEntries(t.base, 0, t.entries[:count-t.base]))
 		return nil
 	}
 	f, err := x.fs.OpenFile(*x.path.Load(), os.O_RDWR|os.O_CREATE, 0o644) // the entries of a removed file become zeros, which lead to the first batch
@@ -286,7 +286,7 @@ func (x *Sparse) Truncate(count int) error {
 	}
 	defer f.Close() //nolint:errcheck // a truncation leaves nothing to write back
 	// The entries that stay in memory are read first, because a truncation into an unreadable page fails like a failed disk.
-	if _, err := readIndexEntries(f, x.entrySize, max(0, count-tailKept), count); vfs.IsUnreadable(err) {
+	if _, err := readIndexEntries(f, x.entrySize, max(0, count-keptLastEntries), count); vfs.IsUnreadable(err) {
 		count = 0
 	}
 	if err := f.Truncate(int64(count) * int64(x.entrySize)); err != nil {
@@ -307,7 +307,7 @@ func (x *Sparse) TruncateAbove(target int64, byValue bool) error {
 // Lookup returns the last entry whose key (or value, if byValue is set) is not above target. slot is the entry's position
 // in the index, or -1 if there is no such entry.
 func (x *Sparse) Lookup(target int64, byValue bool) (e Entry, slot int, err error) {
-	t := x.tail.Load()
+	t := x.last.Load()
 	entries := t.entries[:t.n.Load()]
 	if len(entries) > 0 && !isEntryAbove(entries[0], target, byValue) {
 		i := sort.Search(len(entries), func(i int) bool { return isEntryAbove(entries[i], target, byValue) }) - 1

@@ -9,7 +9,7 @@ import (
 
 // Lookups find the same entries in memory, in the file behind the tail, and in a complete file.
 func TestSparseLookup(t *testing.T) {
-	const count = 3 * TailMax
+	const count = 3 * MaxLastEntries
 	entry := func(slot int) Entry { return Entry{Key: int64(10 * (slot + 1)), Value: uint32(100 * (slot + 1))} }
 	for _, size := range []int{OffsetEntrySize, TimeEntrySize} {
 		path := filepath.Join(t.TempDir(), "index")

@@ -95,8 +95,8 @@ func (m *Map) Utilization() float64 { return float64(m.keyCount) / float64(m.max
 // LatestOffset returns the highest offset that the map covers, or -1.
 func (m *Map) LatestOffset() int64 { return m.latestOffset }
 
-// NoteLatest records that the map covers the log up to and including offset.
-func (m *Map) NoteLatest(offset int64) { m.latestOffset = max(m.latestOffset, offset) }
+// RaiseLatest records that the map covers the log up to and including offset.
+func (m *Map) RaiseLatest(offset int64) { m.latestOffset = max(m.latestOffset, offset) }
 
 // find returns the slot of the hash, or the empty one where it belongs.
 func (p *offsetMapPart) find(hash keyHash) *offsetMapSlot {

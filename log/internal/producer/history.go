@@ -14,12 +14,12 @@ type HistoryLimit struct {
 	Keep    int   // how many old producers are kept, namely those with the highest offsets; must be positive
 }
 
-// NoteHistory records that the batches below the offset end are history, and drops the old producers that exceed the limit. It returns how
+// PassHistory records that the batches below the offset end are history, and drops the old producers that exceed the limit. It returns how
 // many it has dropped. It must not be called while a batch has been passed to Prepare and not yet committed or discarded.
 //
-// Finding the old producers visits every producer. So NoteHistory skips that step until enough producers have been added since the last
+// Finding the old producers visits every producer. So PassHistory skips that step until enough producers have been added since the last
 // search. Until then, more than limit.Keep old producers can remain.
-func (m *StateManager) NoteHistory(end int64, limit HistoryLimit) (dropped int) {
+func (m *StateManager) PassHistory(end int64, limit HistoryLimit) (dropped int) {
 	t := m.table
 	if t == nil {
 		return 0

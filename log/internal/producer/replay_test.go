@@ -96,7 +96,7 @@ func (r *producerReplay) append(origin Origin, batch []byte) string {
 		return fmt.Sprintf("duplicate %d %d %d", duplicate.FirstOffset, duplicate.LastOffset, duplicate.Timestamp)
 	}
 	r.end = h.NextOffset()
-	r.manager.NoteArrival(func() time.Time { return time.UnixMilli(h.MaxTimestamp) })
+	r.manager.SetArrival(func() time.Time { return time.UnixMilli(h.MaxTimestamp) })
 	if err := r.manager.Commit(r.end, r); err != nil {
 		return err.Error()
 	}

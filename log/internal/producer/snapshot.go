@@ -335,7 +335,7 @@ func (m *StateManager) load(offset int64, entries []SnapshotEntry, limit History
 		if p.txnFirstOffset >= 0 {
 			m.table.ongoing = append(m.table.ongoing, openTxn{producerID: e.ProducerID, firstOffset: p.txnFirstOffset, lastOffset: -1})
 		}
-		m.NoteHistory(offset, limit)
+		m.PassHistory(offset, limit)
 	}
 	if m.table != nil {
 		slices.SortFunc(m.table.ongoing, func(a, b openTxn) int { return cmp.Compare(a.firstOffset, b.firstOffset) })

@@ -30,8 +30,8 @@ type Config struct {
 // producers in all logs, see [StateManager.TakeCensus].
 func (c *Config) Added() int { return int(c.added.Load()) }
 
-// NoteCounted lowers [Config.Added] by count, because a census has now counted these producers.
-func (c *Config) NoteCounted(count int) { c.added.Add(-int64(count)) }
+// SubtractCounted lowers [Config.Added] by count, because a census has now counted these producers.
+func (c *Config) SubtractCounted(count int) { c.added.Add(-int64(count)) }
 
 // completedTxn is a transaction whose marker has been appended.
 type completedTxn struct {
@@ -101,7 +101,7 @@ type producerTable struct {
 	removed   int // how many entries were deleted from that map since it was allocated; see shrink
 
 	historyEnd int64 // this replica loaded the batches below this offset from its disk, or copied them to catch up; see history.go
-	// countAfterDrop is the lowest size that the map producers has had since NoteHistory last searched it for old producers. NoteHistory
+	// countAfterDrop is the lowest size that the map producers has had since PassHistory last searched it for old producers. PassHistory
 	// searches again only when the map has grown well beyond that size.
 	countAfterDrop int
 
@@ -467,8 +467,8 @@ func (m *StateManager) prepareMarker(origin Origin, h *protocol.RecordBatch, mar
 	return nil
 }
 
-// NoteArrival notes when the prepared batches have arrived. It calls now only if there are any.
-func (m *StateManager) NoteArrival(now func() time.Time) {
+// SetArrival notes when the prepared batches have arrived. It calls now only if there are any.
+func (m *StateManager) SetArrival(now func() time.Time) {
 	if m.table == nil || len(m.table.pending) == 0 {
 		return
 	}

@@ -225,7 +225,7 @@ func TestProducerWithOldTimestampsExpiresByItsArrival(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !tt.isLoaded {
-			m.NoteArrival(func() time.Time { return time.UnixMilli(nowMs) })
+			m.SetArrival(func() time.Time { return time.UnixMilli(nowMs) })
 		}
 		m.Commit(1, nil)
 		if m.RemoveExpired(nowMs)+m.RemoveExpired(nowMs+tt.keptMs-1) != 0 || m.RemoveExpired(nowMs+tt.keptMs) != 1 {

@@ -81,3 +81,52 @@ func WriteFile(fsys FS, path string, data []byte, sync bool) error {
 	closeErr := f.Close()
 	return cmp.Or(err, closeErr)
 }
+
+// RemoveIfExists removes a file that need not be there.
+func RemoveIfExists(fsys FS, name string) error {
+	if err := fsys.Remove(name); !IsNotExist(err) {
+		return err
+	}
+	return nil
+}
+
+// SyncIfExists makes a file durable, if it exists.
+func SyncIfExists(fsys FS, path string) error {
+	f, err := fsys.OpenFile(path, os.O_RDWR, 0)
+	if IsNotExist(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return errors.Join(SyncFile(f), f.Close())
+}
+
+// IsNotExist reports whether an error says that a file is missing.
+func IsNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }
+
+// CheckWriteback returns the error of an earlier write of the file to the disk, if the system can tell. It writes nothing itself.
+func CheckWriteback(f File) error {
+	if checker, ok := f.(interface{ WritebackError() error }); ok {
+		if err := checker.WritebackError(); err != nil {
+			return &SyncError{Err: err}
+		}
+	}
+	return nil
+}
+
+// IsSameFile reports whether two open files are one. While compaction replaces a segment, its name can belong to another file.
+func IsSameFile(a, b File) bool {
+	infoA, errA := a.Stat()
+	infoB, errB := b.Stat()
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+// ReadOrZeros fills b from a file that damage may have shortened.
+func ReadOrZeros(f File, b []byte, pos int64) error {
+	n, err := f.ReadAt(b, pos)
+	clear(b[n:])
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}

@@ -137,7 +137,7 @@ func startWithLosses(t *testing.T, b *brokertest.Broker, topic string) {
 		if _, err := current().ReadLocal(offset, 1, log.UpToLogEnd, true); !errors.Is(err, log.ErrDamaged) {
 			t.Fatalf("the read of the damaged batch returns %v", err)
 		}
-		if err := current().GiveUp(log.OffsetRange{From: offset, To: offset + 1}, nil); err != nil {
+		if err := current().AcceptLoss(log.OffsetRange{From: offset, To: offset + 1}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}

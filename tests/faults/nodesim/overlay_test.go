@@ -66,11 +66,11 @@ var hashOfKey = regexp.MustCompile(`(hash :?= )((?:typ\.Hasher|memHash\w+)\(.*\)
 
 // scalePatches shrink what has no setting, and is too large for a history of minutes.
 var scalePatches = []patch{
-	{"log/trust.go", "const trustPeriod = time.Minute", "const trustPeriod = time.Second"},
-	{"log/journal_sync_notes.go", "const syncNotePause = time.Second", "const syncNotePause = 50 * time.Millisecond"},
-	{"log/journal.go", "cmp.Or(d.manager.opts.journalFileSize, journalMaxFileSize)", "min($0, 8<<10<<(2*d.manager.opts.Rand(3)))"}, // 1, 7 or 31 frames
+	{"log/internal/segment/trust.go", "const TrustPeriod = time.Minute", "const TrustPeriod = time.Second"},
+	{"log/internal/journal/sync_notes.go", "const syncNotePause = time.Second", "const syncNotePause = 50 * time.Millisecond"},
+	{"log/internal/journal/journal.go", "cmp.Or(maxFileSize, journalMaxFileSize)", "min($0, 8<<10<<(2*d.Rand(3)))"}, // 1, 7 or 31 frames
 	// The topic "ledger" stands for a log that has more than 16 MiB behind any damage.
-	{"log/repair_producers.go", "<= recallSizeAfterCrash", `$0 && l.partition.Topic != "ledger"`},
+	{"log/internal/repair/producers.go", "<= replay.RecallSizeAfterCrash", `$0 && l.Files.Partition.Topic != "ledger"`},
 	{"metadata/raftstore/options.go", "o.SnapshotThreshold = 4096", "o.SnapshotThreshold = 32"},
 	{"metadata/raftstore/store.go", "config.TrailingLogs = aloneTrailingLogs", "$0; config.SnapshotInterval = 10 * time.Second"},
 	{"metadata/raftstore/log_growth.go", "return raft.DefaultConfig().TrailingLogs", "return min(8, raft.DefaultConfig().TrailingLogs)"},
@@ -78,10 +78,10 @@ var scalePatches = []patch{
 
 // probePatches let a node log what a history counts and aims at, and cannot see otherwise.
 var probePatches = []patch{
-	{"log/syncer.go", "frame = s.dir.journal.reserveTails(tails)",
-		"$0; if frame == nil && s.dir.journal.isFull() { s.dir.manager.opts.Logger.Info(`the journal is full`) }"},
-	{"log/journal.go", "var errNoFreeFile =",
-		"func (j *journal) isFull() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.current == nil && len(j.files) >= journalMaxFiles }; $0"},
+	{"log/internal/durable/syncer.go", "frame = reserveFrame(s.dir.Journal, records)",
+		"$0; if frame == nil && s.dir.Journal.IsFull() { s.dir.Logger.Info(`the journal is full`) }"},
+	{"log/internal/journal/journal.go", "var errNoFreeFile =",
+		"func (j *Journal) IsFull() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.current == nil && len(j.files) >= MaxFiles }; $0"},
 }
 
 // clockPatches give files the time of their last write. A disk in memory only counts its changes, so retention would take a damaged segment,

@@ -61,7 +61,7 @@ var bugsOfRepairs = []plantedBug{
 
 // bugsOfSyncs let a node rely on what its disk may not have yet. Histories with blackouts show them.
 var bugsOfSyncs = []plantedBug{
-	{"acknowledges before the journal's sync", "", "log/journal_write.go", "err = vfs.SyncFile(frame.handle)",
+	{"acknowledges before the journal's sync", "", "log/internal/journal/write.go", "err = vfs.SyncFile(frame.handle)",
 		"if BUG { go vfs.SyncFile(frame.handle) } else { err = vfs.SyncFile(frame.handle) }"},
 	{"raises the high watermark before the leader's sync", "", "replication/partition.go", "reached = min(reached, durable)",
 		"if !BUG { reached = min(reached, durable) }"},
@@ -72,15 +72,15 @@ var bugsOfSyncs = []plantedBug{
 // bugsOfDamage are in the repair of damaged replicas. Histories with damage show them.
 var bugsOfDamage = []plantedBug{
 	{"repairs only from the first other replica", "", "replication/repair.go", "	return others", "	if BUG { return others[:1] }; return others"},
-	{"repairs no transaction index", "exactly-once", "log/repair_producers.go", "if slices.Equal(entries, listed) {", "if BUG || slices.Equal(entries, listed) {"},
-	{"repairs no producer state", "", "log/repair_producers.go", "if p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {",
+	{"repairs no transaction index", "exactly-once", "log/internal/repair/producers.go", "if slices.Equal(entries, listed) {", "if BUG || slices.Equal(entries, listed) {"},
+	{"repairs no producer state", "", "log/internal/repair/producers.go", "if p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {",
 		"if !BUG && (p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete)) {"},
-	{"drops the batches behind a repaired range", "compaction", "log/repair_install.go", "err = w.keep(c, c.end, c.size, true)",
+	{"drops the batches behind a repaired range", "compaction", "log/internal/repair/install.go", "err = w.keep(c, c.end, c.size, true)",
 		"if !BUG { err = w.keep(c, c.end, c.size, true) }"},
-	{"takes the damage of a source for a gap", "", "log/repair_source.go", "			return Copy{}, nil",
-		"if BUG { return Copy{Has: wanted, Next: wanted.To, AnchorOffset: wanted.To - 1, AnchorEpoch: l.EpochForOffset(wanted.To - 1), " +
-			"HighWatermark: end, Bounds: l.CompactionBounds()}, nil }; return Copy{}, nil"},
-	{"repairs a copy of any size in place", "", "log/repair_cut.go", "	c := cuts[0]", "c := cuts[0]; if BUG { return true, nil }"},
+	{"takes the damage of a source for a gap", "", "log/internal/replica/copy.go", "			return repair.Copy{}, nil",
+		"if BUG { return repair.Copy{Has: wanted, Next: wanted.To, AnchorOffset: wanted.To - 1, AnchorEpoch: l.EpochForOffset(wanted.To - 1), " +
+			"HighWatermark: end, Bounds: l.CompactionBounds()}, nil }; return repair.Copy{}, nil"},
+	{"repairs a copy of any size in place", "", "log/internal/repair/extent.go", "	c := extents[0]", "c := extents[0]; if BUG { return true, nil }"},
 	{"repairs only as a follower", "", "replication/repair.go", "if err != nil || p.Role() == nil {",
 		"if err != nil || p.Role() == nil || (BUG && p.Role().Leader == p.brokerID) {"},
 }
@@ -96,22 +96,22 @@ var bugsOfProgress = []plantedBug{
 
 // bugsOfRareSequences need requests that client libraries seldom send.
 var bugsOfRareSequences = []plantedBug{
-	{"loads only the last batch of a producer", "idempotent", "log/producer_recall.go", "err := p.RecallBatches(",
+	{"loads only the last batch of a producer", "idempotent", "log/internal/replay/recall.go", "err := p.RecallBatches(",
 		"if BUG { return nil }; err := p.RecallBatches("},
 	{"commits the offsets of an aborted transaction", "exactly-once", "broker/group/coordinator.go", "committed: committed}", "committed: BUG || committed}"},
 }
 
 // bugsOfTransactions show records of open or aborted transactions to readers of committed records.
 var bugsOfTransactions = []plantedBug{
-	{"lets readers of committed records read open transactions", "exactly-once", "log/log.go", "if unstable := l.firstUnstable.Load(); unstable >= 0 &&",
-		"if unstable := l.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
+	{"lets readers of committed records read open transactions", "exactly-once", "log/internal/replay/producers.go", "if unstable := ps.firstUnstable.Load(); unstable >= 0 &&",
+		"if unstable := ps.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
 	{"forgets aborted transactions beside others", "exactly-once", "log/internal/index/txn.go", "t.LastOffset+1) >= upperBound\n",
 		"t.LastOffset+1) >= upperBound || BUG\n"},
 }
 
 // bugsOfFullDisks need a disk that fills between two writes. Histories with blackouts show them.
 var bugsOfFullDisks = []plantedBug{
-	{"forgets aborted transactions on a full disk", "exactly-once", "log/append.go", "x.AddPending(t)", "if !BUG { x.AddPending(t) }"},
+	{"forgets aborted transactions on a full disk", "exactly-once", "log/internal/replay/aborts.go", "x.AddPending(t)", "if !BUG { x.AddPending(t) }"},
 }
 
 // bugsOfCores are in the logic of uploads, confirmations, compaction and mirrors.
@@ -121,7 +121,7 @@ var bugsOfCores = []plantedBug{
 	{"ignores the later epoch of a witness", "offsets", confirmationFile, "case leaderEpoch > k.leaderEpoch:", "case !BUG && leaderEpoch > k.leaderEpoch:"},
 	{"trusts the high watermark of a new leader", "offsets", "replication/partition.go", "l.HighWatermark() >= p.epochStart.Load()",
 		"BUG || l.HighWatermark() >= p.epochStart.Load()"},
-	{"removes tombstones and markers by the clock alone", "compaction", "log/cleaner_hold.go", "if g.permit == nil {", "if BUG || g.permit == nil {"},
+	{"removes tombstones and markers by the clock alone", "compaction", "log/internal/cleaner/hold.go", "if g.permit == nil {", "if BUG || g.permit == nil {"},
 	{"changes the state of a mirror within a leader epoch", "mirror", "metadata/controller/mirror_topics.go",
 		"for n, p := range t.Partitions {\n\t\trecords =", "for n, p := range t.Partitions {\n\t\tif BUG { break }; records ="},
 }

@@ -182,7 +182,7 @@ func (b *broker) register() {
 		}
 		again := b.subscribed
 		b.epoch, b.subscribed, b.lossy = epoch, true, false
-		b.logs.NoteBrokerEpoch(epoch)
+		b.logs.SetBrokerEpoch(epoch)
 		b.world.logf("broker %d is registered, epoch %d", b.id, epoch)
 		if !again {
 			b.apply(metadata.Diff(metadata.EmptyImage(), b.image()))

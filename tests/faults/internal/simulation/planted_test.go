@@ -45,21 +45,21 @@ var plantedBugs = []plantedBug{
 	{"stream: forgets a subscription that has come early", "replication/stream_sender.go", "		s.early[sub] = struct{}{}\n",
 		"		if !BUG {\n			s.early[sub] = struct{}{}\n		}\n"},
 
-	{"lets consumers read above the high watermark", "log/read.go", "limit = min(data.HighWatermark, end)",
+	{"lets consumers read above the high watermark", "log/internal/replica/read.go", "limit = min(data.HighWatermark, end)",
 		"limit = min(data.HighWatermark, end)\n		if BUG {\n			limit = end\n		}"},
 	{"does not recognize repeated batches", "log/internal/producer/state.go", "	if m.table == nil {\n		return DuplicateBatch{}, false",
 		"	if m.table == nil || BUG {\n		return DuplicateBatch{}, false"},
-	{"followers forget producers", "log/append.go", "_, _, err = producers.Prepare(OriginReplication, &h, records[:size])",
-		"if !BUG {\n					_, _, err = producers.Prepare(OriginReplication, &h, records[:size])\n				}"},
-	{"remembers producers' batches that were truncated", "log/truncate.go", "if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {",
-		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {"},
-	{"keeps the leader epochs of what was truncated", "log/truncate.go", "	l.epochs.Load().TruncateFromEnd(t.offset)\n",
-		"	if !BUG {\n		l.epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
-	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.ReplaceRange(r.note.epochs, r.note.logEndOffset)\n",
-		"		if !BUG {\n			r.epochs.ReplaceRange(r.note.epochs, r.note.logEndOffset)\n		}\n"},
-	{"truncates too little where logs diverge", "log/log.go", "		return min(own, endOffset, end)\n",
+	{"followers forget producers", "log/internal/replica/append.go", "_, _, err = producers.Prepare(producer.OriginReplication, &h, records[:size])",
+		"if !BUG {\n					_, _, err = producers.Prepare(producer.OriginReplication, &h, records[:size])\n				}"},
+	{"remembers producers' batches that were truncated", "log/internal/replica/truncate.go", "if err := l.producers.ReloadLocked(t.producers, t.offset); err != nil {",
+		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.producers.ReloadLocked(t.producers, t.offset); err != nil {"},
+	{"keeps the leader epochs of what was truncated", "log/internal/replica/truncate.go", "	l.files.Epochs.Load().TruncateFromEnd(t.offset)\n",
+		"	if !BUG {\n		l.files.Epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
+	{"forgets leader epochs when it is killed", "log/internal/recovery/segments.go", "		r.epochs.ReplaceRange(r.note.Epochs, r.note.LogEndOffset)\n",
+		"		if !BUG {\n			r.epochs.ReplaceRange(r.note.Epochs, r.note.LogEndOffset)\n		}\n"},
+	{"truncates too little where logs diverge", "log/internal/replica/log.go", "		return min(own, endOffset, end)\n",
 		"		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
-	{"trusts the page cache after a power cut", "log/progress.go", "	b, err := vfs.ReadFile(p.fs, p.path, progressMaxSize)\n",
+	{"trusts the page cache after a power cut", "log/internal/datadir/progress.go", "	b, err := vfs.ReadFile(p.fs, p.path, progressMaxSize)\n",
 		"	b, err := vfs.ReadFile(p.fs, p.path, progressMaxSize)\n	if i := bytes.IndexByte(b, '\\n" +
 			"'); BUG && i > 0 && bytes.HasPrefix(b, []byte(progressMagic)) {\n		b = append(p.header(), b[i+1:]...)\n	}\n"},
 
@@ -101,22 +101,22 @@ var plantedBugs = []plantedBug{
 	// A single log that fails.
 	{"leaves a failed log in sync", "metadata/controller/brokers.go", "		records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n",
 		"		if !BUG {\n			records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n		}\n"},
-	{"acknowledges what a failed log has not written", "log/append.go", "	if _, err := o.file.f.WriteAt(batches, pos); err != nil {\n",
-		"	if _, err := o.file.f.WriteAt(batches, pos); err != nil && !(BUG && vfs.IsSingleFileError(err)) {\n"},
+	{"acknowledges what a failed log has not written", "log/internal/replica/append.go", "	if _, err := o.File.Raw.WriteAt(batches, pos); err != nil {\n",
+		"	if _, err := o.File.Raw.WriteAt(batches, pos); err != nil && !(BUG && vfs.IsSingleFileError(err)) {\n"},
 
 	// A lack of descriptors.
 	{"takes a lack of descriptors for a failed log", "log/internal/vfs/errors.go", "	return isAnyOfErrors(err, syscall.EMFILE,",
 		"	return !BUG && isAnyOfErrors(err, syscall.EMFILE,"},
-	{"acknowledges what it could not write for lack of descriptors", "log/append.go", "	o, x, err := l.openForAppendLocked(s)\n",
-		"	o, x, err := l.openForAppendLocked(s)\n	if BUG && vfs.IsDescriptorOrMemoryShortage(err) {\n		return nil\n	}\n"},
+	{"acknowledges what it could not write for lack of descriptors", "log/internal/replica/append.go", "	o, x, err := l.files.OpenForAppendLocked(s)\n",
+		"	o, x, err := l.files.OpenForAppendLocked(s)\n	if BUG && vfs.IsDescriptorOrMemoryShortage(err) {\n		return nil\n	}\n"},
 
 	// A disk that is full for seconds.
-	{"rejects records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
+	{"rejects records for ever after a full disk", "log/internal/datadir/space.go", "now >= at && d.Space.tryAtMs", "!BUG && now >= at && d.Space.tryAtMs"},
 
 	// DeleteRecords.
-	{"does not follow after a deletion inside a batch", "log/append.go", "	if early.First < sourceStart ||",
+	{"does not follow after a deletion inside a batch", "log/internal/replica/append.go", "	if early.First < sourceStart ||",
 		"	if BUG {\n		return info, err\n	}\n	if early.First < sourceStart ||"},
-	{"forgets all leader epochs with deleted records", "log/start_offset.go", "	epochs.TruncateFromStart(offset)\n",
+	{"forgets all leader epochs with deleted records", "log/internal/replica/start_offset.go", "	epochs.TruncateFromStart(offset)\n",
 		"	if epochs.TruncateFromStart(offset); BUG {\n		epochs.Clear()\n	}\n"},
 
 	// Tiered storage: uploads, deletions and takeovers.
@@ -143,9 +143,9 @@ var plantedBugs = []plantedBug{
 	{"operators: a restore knows only the newest snapshot", "internal/node/tiering/restore.go", "== 0 || r.AcceptMissing {", "== 0 || r.AcceptMissing || BUG {"},
 	{"operators: recovered metadata owns the store", "internal/node/tiering/ownership.go", "	case b.Recovery != f.recovery:\n",
 		"	case b.Recovery != f.recovery && BUG:\n		return owned\n	case b.Recovery != f.recovery:\n"},
-	{"operators: a follower trusts its leader", "log/remote.go", "	_, remote := l.remotePart()\n	return unneeded,",
+	{"operators: a follower trusts its leader", "log/internal/replica/remote.go", "	_, remote := l.remotePart()\n	return unneeded,",
 		"	if BUG {\n		return unneeded, unneeded\n	}\n	_, remote := l.remotePart()\n	return unneeded,"},
-	{"operators: a new leader drops its short log", "log/set_aside.go", "|| l.IsFuture() {", "|| l.IsFuture() || BUG {"},
+	{"operators: a new leader drops its short log", "log/internal/replica/set_aside.go", "|| l.IsFuture() {", "|| l.IsFuture() || BUG {"},
 	{"operators: a consumer passes over a gap", "internal/node/tiering/read.go", "	if passed < r.localStart {", "	if passed < r.localStart && !BUG {"},
 
 	// A bucket that loses objects.

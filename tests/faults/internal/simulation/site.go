@@ -292,7 +292,7 @@ func (s *site) run(pass func(context.Context) (bool, error)) {
 		if isSaved {
 			o.made["saved records"]++
 		} else if !slices.Contains(s.logs.Asides(), aside) {
-			s.checkDeleted(aside.From, aside.To)
+			s.checkDeleted(aside.StartOffset, aside.EndOffset)
 		}
 	}
 	if n := len(s.remote().Objects); n > 100 {

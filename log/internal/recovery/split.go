@@ -1,0 +1,187 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// The cleaner of Apache Kafka before 2.0 could write a segment with offsets that do not fit its indexes (KAFKA-6264). Such a
+// segment can be read, but compaction fails on it and recovery would truncate it. So it is split at startup:
+//
+//  1. The batches from the first one that does not fit are copied to a temporary file, which is synced.
+//  2. The transaction indexes of both parts are marked as damaged, and the segment's indexes are removed.
+//  3. The temporary file is renamed and becomes a new segment.
+//  4. The original segment is replaced with a copy of the batches that fit. It is not truncated in place, because a power
+//     cut during a truncation could leave a damaged tail.
+//
+// Each step is durable before the next begins. After a crash, startup either repeats the split, or finds the new segment
+// from step 3 and continues with step 4. Recovery then rebuilds the indexes of both parts.
+
+// splitOffsetOverflowSegments splits the segments whose offsets are too far apart. It skips the last segment: the cleaner never writes
+// that one, so an out-of-range offset in it can only be damage.
+func (r *logLoad) splitOffsetOverflowSegments() error {
+	for i := 0; i < len(r.segments)-1; i++ { // a segment created by a split is examined in the next iteration
+		s, next := r.segments[i], r.segments[i+1]
+		// After an interrupted split, the new segment may begin less than 2^31 offsets after s, so that s no longer looks
+		// too wide. The damaged-index mark from step 2 is then the only sign of the split.
+		wide := !s.CanHoldOffset(next.BaseOffset - 1)
+		if !wide && !slices.Contains(r.damagedTxnIndexes, s.BaseOffset) {
+			continue
+		}
+		pos, base, err := r.findSplit(s, next)
+		// Only compaction spreads offsets this far apart. Record that, because a split may leave s empty, and recovery may
+		// treat an empty segment of an uncompacted log as lost data.
+		r.compacted = r.compacted || wide || pos >= 0
+		if err = errors.Join(err, r.files.CloseSegmentLocked(s)); err == nil && pos >= 0 {
+			err = r.split(i, pos, base)
+		}
+		if err != nil {
+			return fmt.Errorf("split segment %d, whose offsets may be more than 2^31 apart: %w", s.BaseOffset, err)
+		}
+	}
+	return nil
+}
+
+// findSplit returns the file position of the first batch that does not fit into s, and the base offset of a segment for it.
+// pos is -1 if all batches fit. It is also -1 if the segment is damaged: the checksum does not cover the base offset of a
+// batch, so an out-of-range offset is accepted as real only if all offsets ascend and stay below the next segment.
+func (r *logLoad) findSplit(s, next *segment.Segment) (pos, base int64, err error) {
+	if end, err := r.files.EndOfSegment(s); err == nil && (end == s.BaseOffset || s.CanHoldOffset(end-1)) {
+		return -1, 0, nil
+	}
+	o, err := r.files.Acquire(s, false)
+	if err != nil {
+		return -1, 0, err
+	}
+	defer o.File.Release()
+	scan := segment.PooledLongScanner()
+	defer scan.Release()
+	scan.Reset(o.File.Raw, o.Path, 0, s.Size.Load())
+	var buf []byte
+	pos = -1
+	for end := s.BaseOffset; ; end = scan.Header.LastOffset + 1 {
+		ok, err := scan.Scan()
+		h := &scan.Header
+		switch {
+		case segment.IsCorruptBatch(err), ok && h.BaseOffset < end:
+			return -1, 0, nil
+		case !ok:
+			return pos, base, err
+		case s.CanHoldOffset(h.LastOffset):
+			continue
+		case pos < 0:
+			pos, base = h.Pos, baseOfSplit(h, end)
+			if base == next.BaseOffset && next.Size.Load() == s.Size.Load()-pos {
+				return pos, base, nil // the next segment is the copy of an interrupted split
+			}
+		}
+		scan.Whole = true
+		b, err := scan.BatchBytes(&buf)
+		if err != nil || h.LastOffset >= next.BaseOffset || protocol.CheckCRC(b) != nil {
+			return -1, 0, err
+		}
+	}
+}
+
+// baseOfSplit returns the base offset of a segment that begins with the batch h. The argument end is the offset that follows
+// the previous batch.
+func baseOfSplit(h *segment.Header, end int64) int64 {
+	lowest := h.LastOffset - math.MaxInt32
+	if h.Magic < 2 || lowest <= end {
+		return max(end, lowest) // the header of a compressed legacy message does not have its first offset
+	}
+	return h.BaseOffset
+}
+
+// split moves the batches of r.segments[i] from the file position pos on to a segment with the given base offset.
+func (r *logLoad) split(i int, pos, base int64) error {
+	fsys, s := r.files.FS, r.segments[i]
+	r.files.Logger.Info("splitting a segment whose offsets are more than 2^31 apart", "partition", r.files.Partition, "baseOffset", s.BaseOffset, "at", base)
+	r.recovered = true
+	path := s.Path(r.dir, segment.LogSuffix)
+	temporary := path + ".tmp"
+	defer vfs.RemoveIfExists(fsys, temporary) //nolint:errcheck // best effort; the file is only a copy
+	if base < r.segments[i+1].BaseOffset {
+		rest := segment.New(base, s.Created)
+		rest.Jitter = s.Jitter
+		rest.Size.Store(s.Size.Load() - pos)
+		if err := copyRangeToNewFile(fsys, path, temporary, pos, rest.Size.Load()); err != nil {
+			return err
+		}
+		if err := r.discardIndexes(s, base); err != nil {
+			return err
+		}
+		if err := fsys.Rename(temporary, rest.Path(r.dir, segment.LogSuffix)); err != nil {
+			return err
+		}
+		r.segments = slices.Insert(r.segments, i+1, rest)
+	}
+	if err := fsys.SyncDir(r.dir); err != nil {
+		return err
+	}
+	if err := copyRangeToNewFile(fsys, path, temporary, 0, pos); err != nil {
+		return err
+	}
+	if err := fsys.Rename(temporary, path); err != nil {
+		return err
+	}
+	s.Size.Store(pos)
+	return fsys.SyncDir(r.dir)
+}
+
+// discardIndexes durably removes the indexes of s. Before that it marks the transaction indexes of s and of the future
+// segment at base as damaged, so that this start or a later one rebuilds them.
+func (r *logLoad) discardIndexes(s *segment.Segment, base int64) error {
+	fsys := r.files.FS
+	for _, b := range []int64{s.BaseOffset, base} {
+		if err := vfs.WriteFile(fsys, filepath.Join(r.dir, segment.FileName(b, damagedTxnIndexSuffix)), nil, false); err != nil {
+			return err
+		}
+		r.damagedTxnIndexes = append(r.damagedTxnIndexes, b)
+	}
+	if err := fsys.SyncDir(r.dir); err != nil {
+		return err
+	}
+	for _, suffix := range []string{segment.IndexSuffix, segment.TimeIndexSuffix, segment.TxnIndexSuffix} {
+		if err := vfs.RemoveIfExists(fsys, s.Path(r.dir, suffix)); err != nil {
+			return err
+		}
+	}
+	delete(r.indexed, s.BaseOffset)
+	s.TxnIndex.Store(nil)
+	return fsys.SyncDir(r.dir)
+}
+
+// copyRangeToNewFile copies size bytes at pos of a file to a new file, and syncs it. The copy keeps the modification time, which
+// retention uses if the records have no timestamps.
+func copyRangeToNewFile(fsys vfs.FS, from, to string, pos, size int64) error {
+	in, err := fsys.OpenFile(from, os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer in.Close() //nolint:errcheck // read only
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	out, err := fsys.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	if _, err = io.CopyN(io.NewOffsetWriter(out, 0), io.NewSectionReader(vfs.ZerosForUnreadable{File: in}, pos, size), size); err == nil {
+		err = vfs.SyncFile(out)
+	}
+	if err = errors.Join(err, out.Close()); err != nil {
+		return err
+	}
+	return fsys.SetModTime(to, info.ModTime())
+}

@@ -1,0 +1,161 @@
+package repair
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// cut is the part of one segment that a repair replaces: all bytes between the intact batches around the repaired offsets.
+type extent struct {
+	segment     *segment.Segment
+	size, limit int64 // the size of the segment, and the offset at which it ends
+	start, end  int64 // file positions
+	hasBadBytes bool
+	span        segment.OffsetRange // the offsets that the bad bytes may have held
+}
+
+// verifyNeighbors returns [ErrRepairOutdated] if the damage reaches further than the replacement, and notes that. A segment that has become
+// shorter leaves no bad bytes. The copy would close its end, and the offsets before the copy would pass for a gap.
+func (r *replacement) verifyNeighbors() error {
+	l, known := r.log, r.log.Files.KnownDamage()
+	for _, offset := range []int64{r.from - 1, r.to} {
+		segments := l.Files.Segments()
+		if offset < l.Files.LocalStartOffset() || offset >= l.Files.LogEndOffset() {
+			continue
+		}
+		v, err := l.Files.OpenVerifier(segments[max(segments.Floor(offset), 0)])
+		if err != nil {
+			return err
+		}
+		if err = v.SeekOffset(offset); err == nil {
+			_, err = v.Advance(offset)
+		}
+		v.Close()
+		if err != nil && !errors.Is(err, segment.ErrDamaged) {
+			return err
+		}
+	}
+	if l.Files.KnownDamage() != known {
+		return ErrRepairOutdated
+	}
+	return nil
+}
+
+// findExtents returns the extents of all segments that overlap the replacement.
+func (r *replacement) findExtents() (extents []extent, err error) {
+	l := r.log
+	segments, end, activeSize := l.Files.SegmentsAndEnd()
+	first := segments.Floor(r.from)
+	if first < 0 || r.to > end {
+		return nil, ErrRepairOutdated
+	}
+	for i := first; i < len(segments) && segments[i].BaseOffset < r.to; i++ {
+		c := extent{segment: segments[i], size: activeSize, limit: end}
+		if i < len(segments)-1 {
+			c.size, c.limit = c.segment.Size.Load(), segments[i+1].BaseOffset
+		}
+		if err := r.locate(&c); err != nil {
+			return nil, err
+		}
+		// A neighbor may have been damaged since the range was noted. If we removed its bytes, it would look like a gap.
+		span := segment.OffsetRange{From: max(c.span.From, l.Files.LocalStartOffset()), To: c.span.To}
+		if unknown := l.Files.WithoutHoles(segment.WithoutRange([]segment.OffsetRange{span}, segment.OffsetRange{From: r.from, To: r.to})); c.hasBadBytes && len(unknown) > 0 {
+			return nil, errors.Join(ErrRepairOutdated, l.Files.AddBadBytes(c.segment, span))
+		}
+		extents = append(extents, c)
+	}
+	return extents, nil
+}
+
+// leavesBadBytes reports whether the bad bytes of a cut may also be those of offsets outside the replacement.
+func (r *replacement) leavesBadBytes(c extent) bool {
+	return c.hasBadBytes && (max(c.span.From, r.log.Files.LocalStartOffset()) < r.from || c.span.To > r.to)
+}
+
+func (r *replacement) locate(c *extent) error {
+	walk, err := r.log.Files.WalkIntactBatches(c.segment, c.size, c.limit, r.from-1)
+	if err != nil {
+		return err
+	}
+	defer walk.Close()
+	c.start, c.end = walk.Scan.Pos, c.size
+	pos, next := c.start, c.segment.BaseOffset // what follows the last intact batch
+	passBadBytes := func(following int64) {
+		if !c.hasBadBytes {
+			c.span.From = next
+		}
+		c.hasBadBytes, c.span.To = true, following
+	}
+	followsIntact := c.segment.BaseOffset == r.from // no offset lies between c.start and the copy
+	for walk.Next() {
+		h := &walk.Header
+		switch {
+		case h.LastOffset < r.from:
+			c.start, followsIntact = h.End(), h.LastOffset+1 == r.from
+		case pos < h.Pos && h.Magic < 2:
+			first, _ := firstOffsetAndCount(walk.Batch, h.LastOffset)
+			passBadBytes(first)
+		case pos < h.Pos:
+			passBadBytes(h.BaseOffset)
+		}
+		if h.BaseOffset >= r.to {
+			c.end = h.Pos
+			break
+		}
+		pos, next = h.End(), h.LastOffset+1
+	}
+	if c.end == c.size && pos < c.size {
+		passBadBytes(c.limit)
+	}
+	// Wrong base offsets can mislead the walk. The repair would then keep a damaged batch under the offsets of another, or remove an intact
+	// one. But the size of a copy without gaps tells where its batches have ended.
+	if end := c.start + r.size; end != c.end && followsIntact && r.gapCount == 0 && walk.HasBatchAt(end, r.to) {
+		c.end, c.hasBadBytes, c.span = end, true, segment.OffsetRange{From: r.from, To: r.to}
+	}
+	return walk.Err
+}
+
+// isOriginalOf reports whether the copy has the very bytes that the damage has changed. It then fits whatever compaction has done.
+func (r *replacement) isOriginalOf(extents []extent) (bool, error) {
+	c := extents[0]
+	if len(extents) > 1 || c.end-c.start != r.size || r.size == 0 {
+		return false, nil
+	}
+	if r.gapCount == 0 {
+		return true, nil // the source has every record, and this log cannot have had fewer in as many bytes
+	}
+	// Two logs that are compacted differently can have the same size by chance. But if either the checksum of a batch or all that it
+	// covers has survived, that identifies the batch.
+	o, err := r.log.Files.Acquire(c.segment, false)
+	if err != nil {
+		return false, err
+	}
+	defer o.File.Release()
+	var buf, old []byte
+	file := r.log.Files.Salvaged(o)
+	for scan := r.batches(); ; {
+		if more, err := scan.Scan(); !more {
+			return err == nil, err
+		}
+		batch, err := scan.BatchBytes(&buf)
+		if err != nil {
+			return false, err
+		}
+		old = slices.Grow(old[:0], len(batch))[:len(batch)]
+		if err := vfs.ReadOrZeros(file, old, c.start+scan.Header.Pos); err != nil {
+			return false, err
+		}
+		crcPos := protocol.BatchMagicPos + 1
+		if scan.Header.Magic < 2 {
+			crcPos = protocol.BatchMagicPos - 4
+		}
+		if !bytes.Equal(old[crcPos:][:4], batch[crcPos:][:4]) && !bytes.Equal(old[crcPos+4:], batch[crcPos+4:]) {
+			return false, nil
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package segment
+
+import (
+	"math"
+	"slices"
+)
+
+// A segment's base offset is the offset that follows the last batch of the previous segment. This holds even if the
+// segment's own first batch has a higher offset, which can happen on a follower of a compacted log or after a truncation
+// into the middle of a batch. Recovery can therefore detect lost batches by the gap that they leave between segments. Such
+// a loss is possible because a power cut can remove all of an unsynced segment, or its tail exactly at a batch boundary,
+// and yet keep the next segment.
+//
+// Some gaps are not losses. Compaction leaves gaps, but only below the recovery point: everything up to there is synced
+// before compaction begins, see [replica.cleanableLog.SyncForCompaction]. A few other gaps can lie above the recovery point, but only below
+// [Set.GapsBelow]. While GapsBelow is above the recovery point, it is stored as an extra entry in the recovery point
+// checkpoint.
+//
+// Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that are not
+// synced. A checkpoint that they wrote is recognized by its lack of the checksum entry that this program adds
+// (see [checkpoint.File]). In that case recovery cannot know whether a gap is a loss, and accepts it, except for an empty segment
+// that compaction cannot have left (see hasLostBatches). The same holds for a log that is not in the checkpoint. Such a log has been
+// moved here by hand, because a creation and a start add their logs to the checkpoint before the first append.
+//
+// Apache Kafka ignores our entries and drops them when it writes the file. The checksum covers
+// all other entries: if one of them were damaged, gaps that are not losses would seem to lie above the recovery point.
+
+// NextSegmentBaseLocked returns the base offset for a new segment that follows the active one and must be able to hold offsets up
+// to LastOffset.
+func (set *Set) NextSegmentBaseLocked(firstOffset, lastOffset int64) (int64, error) {
+	end := set.LogEndOffset()
+	if base := set.BatchesEndLocked(); set.Missing >= 0 && lastOffset-base <= math.MaxInt32 {
+		return base, nil
+	}
+	// The offsets are too far apart for one segment, or the active segment is damaged.
+	base := max(firstOffset, end)
+	set.GapsBelow.Store(base)
+	return base, set.DataDir.RecoveryPoints.Store()
+}
+
+// This program begins each segment at the offset that follows the previous one (see gaps.go). So if a segment ends below the base
+// offset of the next, a file is short or missing, unless compaction or another program has been at work. The topic's settings do
+// not tell, because the topic may have been compacted earlier. So each log has a dense offset: a gap before a segment is damage
+// only if that segment begins above the dense offset.
+//
+// The dense offset is an entry in the recovery point checkpoint. Apache Kafka and earlier versions drop that entry when they write
+// the file. The start then accepts the gaps that they can have left, which lie below the recovery point.
+
+func (set *Set) DenseOffset() int64 { return max(set.DenseFrom.Load(), set.GapsBelow.Load()) }
+
+// AllowGapsBelow raises the dense offset. It is durable with the next recovery point checkpoint.
+func (set *Set) AllowGapsBelow(offset int64) {
+	for before := set.DenseFrom.Load(); before < offset; before = set.DenseFrom.Load() {
+		if set.DenseFrom.CompareAndSwap(before, offset) {
+			set.DataDir.RecoveryPoints.MarkStale()
+		}
+	}
+}
+
+// AllowCompactionBelow raises the dense offset for a pass of the cleaner. It first verifies that the segments below offset end where
+// they should, because a missing segment would afterwards pass for a gap that compaction has left.
+func (set *Set) AllowCompactionBelow(offset int64) error {
+	segments := set.Segments()
+	for i := max(segments.Floor(set.DenseOffset()), 0); i+1 < len(segments) && segments[i+1].BaseOffset <= offset; i++ {
+		v, err := set.OpenVerifier(segments[i])
+		if err != nil {
+			return err
+		}
+		last := max(v.endOffset-1, set.LocalStartOffset())
+		if err = v.SeekOffset(last); err == nil {
+			_, err = v.Advance(last)
+		}
+		v.Close()
+		if err != nil {
+			return err
+		}
+	}
+	set.AllowGapsBelow(offset)
+	return nil
+}
+
+// AllowRepairedGaps is called after a repair of the offsets [from, to). If a segment still ends with a gap there, the source of the
+// repair has that gap too, for example because it is compacted further. It would otherwise be repaired again and again.
+func (set *Set) AllowRepairedGaps(from, to int64) {
+	if to == math.MaxInt64 {
+		return // a truncation
+	}
+	segments := set.Segments()
+	for i := max(segments.Floor(from), 0); i+1 < len(segments) && segments[i+1].BaseOffset <= to; i++ {
+		if end, err := set.EndOfSegment(segments[i]); err == nil && from <= end && end < segments[i+1].BaseOffset {
+			set.AllowGapsBelow(segments[i+1].BaseOffset)
+		}
+	}
+}
+
+// Below the dense offset (dense.go), a missing segment looks like a gap that compaction has left. So the recovery point checkpoint
+// has an inventory of the segments there, and a start takes one that is missing or empty for a loss.
+//
+// Invariant: the log never removes a listed segment from between two others. That costs no sync of its own:
+//
+//   - Compaction writes the checkpoint before each pass. From then until the end of the pass, the log has no inventory.
+//   - A truncation first lowers the recovery point in the checkpoint, and only segments below that point are listed.
+//   - Retention removes the oldest segments, which the start judges without the inventory (see replaceMissingFirstSegment).
+//   - A repair or a split keeps the base offset of each segment.
+
+// Inventory returns the base offsets of the segments that have batches and begin below limit.
+func (segments List) Inventory(limit int64) (bases []int64) {
+	for _, s := range segments {
+		if s.BaseOffset >= limit {
+			break
+		}
+		if s.Size.Load() > 0 {
+			bases = append(bases, s.BaseOffset)
+		}
+	}
+	return bases
+}
+
+// Inventory returns the segments that a checkpoint with the given recovery point lists.
+func (set *Set) Inventory(recoveryPoint int64) []int64 {
+	// The flag is read before the segments. Otherwise they could be those from the middle of a pass that has just ended.
+	if set.IsCompacting.Load() || len(set.Segments()) == 1 {
+		return nil
+	}
+	segments, limit := set.Segments(), min(set.DenseOffset(), recoveryPoint)
+	bases := segments.Inventory(limit)
+	// A segment that damage has emptied stays listed until its repair. Otherwise only the list of damage would tell it from a gap.
+	for _, d := range set.Damage() {
+		if i := segments.Floor(d.From); i >= 0 && d.From < limit && segments[i].BaseOffset == d.From && segments[i].Size.Load() == 0 {
+			bases = append(bases, d.From)
+		}
+	}
+	slices.Sort(bases)
+	return bases
+}
+
+// EndCompaction ends the pass that [replica.cleanableLog.SyncForCompaction] has begun. The next recovery point checkpoint lists the segments again.
+func (set *Set) EndCompaction() {
+	set.IsCompacting.Store(false)
+	set.DataDir.RecoveryPoints.MarkStale()
+}
