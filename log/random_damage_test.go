@@ -39,6 +39,15 @@ func TestRandomDamageThatOnceFailed(t *testing.T) {
 		"the repair of an abort marker passes earlier damage":                   9466,
 		"the rebuild of an index passes the damage of an earlier segment":       16061,
 		"the index of a later segment has joined two transactions":              8893,
+		"a start must not resume at a lowered base offset behind zeros":         18138,
+		"a raised base offset must not excuse its neighbor's epoch":             15859,
+		"a partial repair keeps batches with wrong base offsets":                15939,
+		"a wrong base offset lies before a wrong length":                        23991,
+		"the index that a repair has written is lost at the next power cut":     25331,
+		"the size of a copy leads to a kept batch with a wrong base offset":     44176,
+		"a kept batch with a wrong base offset follows its own copy":            42368,
+		"a wrong base offset fits between two holes":                            50895,
+		"two kept batches with wrong base offsets confirm each other":           57265,
 	} {
 		t.Run(name, func(t *testing.T) { newDamageHistory(t, seed).run() })
 	}
@@ -55,9 +64,8 @@ type damageHistory struct {
 	hasWrongEpoch   bool
 	needsList       bool // only the list of damage shows that a repair has not corrected the transaction indexes
 
-	// No checksum covers a base offset. A wrong one among three faults can pass for a gap, so a history has either such faults or many.
+	// No checksum covers a base offset. In a compacted log a wrong one can pass for a gap, so such a log gets no small change of one.
 	movesOffsets bool
-	injuries     int
 }
 
 func newDamageHistory(t *testing.T, seed uint64) *damageHistory {
@@ -161,10 +169,6 @@ func (h *damageHistory) run() {
 
 // injure damages the segment with the offsets from base up to end, while the replica is down.
 func (h *damageHistory) injure(base, end int64) {
-	h.injuries++
-	if h.movesOffsets && h.injuries > 2 {
-		return
-	}
 	r := h.replica
 	path := r.Dir() + "/" + segment.FileName(base, segment.LogSuffix)
 	f, err := r.fsys.disk.OpenFile(path, os.O_RDWR, 0)

@@ -75,14 +75,14 @@ func (r *repairedReplica) change(offset int64, damaged OffsetRange, damage func(
 	r.t.Helper()
 	segments := filesOf(r.Log).Segments()
 	s := segments[segments.Floor(offset)]
-	walk, err := filesOf(r.Log).WalkIntactBatches(s, s.Size.Load(), r.LogEndOffset(), 0)
+	walk, err := filesOf(r.Log).WalkIntactBatches(s, 0, OffsetRange{})
 	noError(r.t, err)
 	defer walk.Close()
 	for walk.Next() && walk.Header.LastOffset < offset {
 	}
-	damage(walk.Open.File.Raw, walk.Header.Pos)
-	noError(r.t, walk.Open.File.Raw.Sync())
-	noError(r.t, filesOf(r.Log).AddDamage(Damage{From: damaged.From, To: damaged.To, File: walk.Open.Path, Cause: "a test"}))
+	damage(walk.File.File, walk.Header.Pos)
+	noError(r.t, walk.File.File.Sync())
+	noError(r.t, filesOf(r.Log).AddDamage(Damage{From: damaged.From, To: damaged.To, File: walk.File.Path, Cause: "a test"}))
 }
 
 func (r *repairedReplica) flip(offset, at int64) {

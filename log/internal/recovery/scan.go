@@ -3,7 +3,6 @@ package recovery
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -231,7 +230,7 @@ func (r *segmentRecovery) scan(o *segment.Handle, x *segment.Indexes, epochs *ch
 			continue
 		case isCorrupt:
 			r.badBytes = cmp.Or(r.badBytes, corrupt.Err)
-			if pos, err = r.findResumption(o, pos); err != nil {
+			if pos, err = r.findResumption(o, scan, pos); err != nil {
 				return err
 			}
 			scan.Reset(o.File.Raw, o.Path, pos, s.Size.Load())
@@ -268,44 +267,19 @@ func (r *segmentRecovery) scan(o *segment.Handle, x *segment.Indexes, epochs *ch
 
 // findResumption returns the position at which the scan goes on after the bad batch at pos. That is the size of the segment if no
 // intact batch follows, or if the bad batch begins a tail that was never synced.
-func (r *segmentRecovery) findResumption(o *segment.Handle, pos int64) (int64, error) {
-	bad, size := pos, r.segment.Size.Load()
-	if r.load.judge(badBatch, r.next) == torn {
+func (r *segmentRecovery) findResumption(o *segment.Handle, scan *segment.Scanner, pos int64) (int64, error) {
+	size := r.segment.Size.Load()
+	// If the last write is incomplete, nothing follows it. A search could still find a batch, because the value of a record can be one.
+	h, hasHeader := scan.HeaderAhead(pos)
+	isInterruptedWrite := hasHeader && h.End() > size && r.load.HasRecoveryPoint && r.next >= r.load.syncedEnd() && pos >= r.trustedPos
+	if isInterruptedWrite || r.load.judge(badBatch, r.next) == torn {
 		return size, nil
 	}
-	var walk segment.DamageTolerantScan
-	walk.Reset(o.File.Raw, o.Path, size, r.next, r.limit)
-	header, err := walk.Bytes(pos, min(segment.HeaderPeekSize, size-pos))
-	if err != nil {
-		return 0, err
+	intact, err := r.files.FindIntactBatch(r.segment, pos, r.next, r.limit)
+	if err != nil || intact.Pos == size {
+		return size, err
 	}
-	// The value of a record can be a batch itself, and a search byte by byte would find that. So the length in the header counts first.
-	if h, err := segment.ParseHeader(header, pos); err == nil {
-		isInterruptedWrite := h.End() > size && r.load.HasRecoveryPoint && r.next >= r.load.syncedEnd() && pos >= r.trustedPos
-		if isInterruptedWrite {
-			return size, nil
-		}
-		if h.End() < size && errors.Is(r.badBytes, protocol.ErrBatchCRC) {
-			if b, _, err := walk.VerifiedBatchAt(h.End()); err == nil && int64(binary.BigEndian.Uint64(b)) == h.LastOffset+1 {
-				pos = h.End() - 1
-			}
-		}
-		// The neighbor may have a wrong base offset too. If the scan went on there, the intact batches behind it would seem to overlap it.
-		if later, isShifted := segment.EndOfShiftedBatches(h, r.next, walk.HeaderOrEndAt); isShifted {
-			pos = later.Pos - 1
-		}
-	}
-	for {
-		if pos, err = walk.FindNextBatchStart(pos + 1); err != nil || pos == size {
-			return size, err
-		}
-		b, _, err := walk.VerifiedBatchAt(pos)
-		if err == nil {
-			return r.load.restoreBefore(o, bad, pos, r.next, int64(binary.BigEndian.Uint64(b)))
-		} else if !segment.IsCorruptBatch(err) {
-			return 0, err
-		}
-	}
+	return r.load.restoreBefore(o, pos, intact.Pos, r.next, intact.BaseOffset)
 }
 
 // scanTimestampsBefore notes the timestamps of the batches between the last time index entry and pos.

@@ -24,6 +24,7 @@ func (r *logLoad) recoverSegments() (int64, error) {
 	}
 	if len(r.segments) > 0 { // now, because a segment that recovery adds must not change it
 		r.DenseFrom, r.HasDenseFrom = r.denseOffset(), true
+		r.files.DenseFrom.Store(max(r.DenseFrom, r.GapsBelow))
 	}
 	if err := r.setAsideDamagedTxnIndexes(); err != nil {
 		return 0, err

@@ -15,6 +15,7 @@ type extent struct {
 	segment     *segment.Segment
 	size, limit int64 // the size of the segment, and the offset at which it ends
 	start, end  int64 // file positions
+	following   int64 // the base offset of the batch at end
 	hasBadBytes bool
 	span        segment.OffsetRange // the offsets that the bad bytes may have held
 }
@@ -49,16 +50,13 @@ func (r *replacement) verifyNeighbors() error {
 // findExtents returns the extents of all segments that overlap the replacement.
 func (r *replacement) findExtents() (extents []extent, err error) {
 	l := r.log
-	segments, end, activeSize := l.Files.SegmentsAndEnd()
+	segments, end, _ := l.Files.SegmentsAndEnd()
 	first := segments.Floor(r.from)
 	if first < 0 || r.to > end {
 		return nil, ErrRepairOutdated
 	}
 	for i := first; i < len(segments) && segments[i].BaseOffset < r.to; i++ {
-		c := extent{segment: segments[i], size: activeSize, limit: end}
-		if i < len(segments)-1 {
-			c.size, c.limit = c.segment.Size.Load(), segments[i+1].BaseOffset
-		}
+		c := extent{segment: segments[i]}
 		if err := r.locate(&c); err != nil {
 			return nil, err
 		}
@@ -78,12 +76,13 @@ func (r *replacement) leavesBadBytes(c extent) bool {
 }
 
 func (r *replacement) locate(c *extent) error {
-	walk, err := r.log.Files.WalkIntactBatches(c.segment, c.size, c.limit, r.from-1)
+	walk, err := r.log.Files.WalkIntactBatches(c.segment, r.from-1, segment.OffsetRange{})
 	if err != nil {
 		return err
 	}
 	defer walk.Close()
-	c.start, c.end = walk.Scan.Pos, c.size
+	c.size, c.limit = walk.Size, walk.EndOffset
+	c.start, c.end = walk.Header.Pos, c.size
 	pos, next := c.start, c.segment.BaseOffset // what follows the last intact batch
 	passBadBytes := func(following int64) {
 		if !c.hasBadBytes {
@@ -91,12 +90,11 @@ func (r *replacement) locate(c *extent) error {
 		}
 		c.hasBadBytes, c.span.To = true, following
 	}
-	followsIntact := c.segment.BaseOffset == r.from // no offset lies between c.start and the copy
 	for walk.Next() {
 		h := &walk.Header
 		switch {
 		case h.LastOffset < r.from:
-			c.start, followsIntact = h.End(), h.LastOffset+1 == r.from
+			c.start = h.End()
 		case pos < h.Pos && h.Magic < 2:
 			first, _ := firstOffsetAndCount(walk.Batch, h.LastOffset)
 			passBadBytes(first)
@@ -104,18 +102,13 @@ func (r *replacement) locate(c *extent) error {
 			passBadBytes(h.BaseOffset)
 		}
 		if h.BaseOffset >= r.to {
-			c.end = h.Pos
+			c.end, c.following = h.Pos, h.BaseOffset
 			break
 		}
 		pos, next = h.End(), h.LastOffset+1
 	}
 	if c.end == c.size && pos < c.size {
 		passBadBytes(c.limit)
-	}
-	// Wrong base offsets can mislead the walk. The repair would then keep a damaged batch under the offsets of another, or remove an intact
-	// one. But the size of a copy without gaps tells where its batches have ended.
-	if end := c.start + r.size; end != c.end && followsIntact && r.gapCount == 0 && walk.HasBatchAt(end, r.to) {
-		c.end, c.hasBadBytes, c.span = end, true, segment.OffsetRange{From: r.from, To: r.to}
 	}
 	return walk.Err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // repairPieceSize is how many bytes a repair writes at a time.
@@ -188,6 +189,7 @@ type segmentRewrite struct {
 	pending  []byte // whole batches for the last of the segments
 	next     int64  // the offset after the last batch
 	buf      []byte
+	replaced map[batchMark]bool // the batches of the copy, if some of their bad bytes stay
 }
 
 // rewrite writes the successor of one segment. That can be several segments: a missing one counts as a part of the segment before it.
@@ -199,9 +201,9 @@ func (w *segmentRewrite) rewrite(c extent) error {
 	// If the repair covers only a part of the damage, the bad bytes may be all that is left of some records. So they stay.
 	staysBefore := c.hasBadBytes && max(c.span.From, w.log.Files.LocalStartOffset()) < w.from
 	staysAfter := c.hasBadBytes && c.span.To > w.to && !staysBefore
-	err := w.keep(c, 0, c.start, true)
+	err := w.keep(c, 0, c.start, c.segment.BaseOffset, true)
 	if err == nil && staysBefore {
-		err = w.keep(c, c.start, c.end, false)
+		err = w.keep(c, c.start, c.end, c.span.From, false)
 	}
 	// The offsets before the copy may still be missing. Inside a segment they would pass for a gap if the list of damage were lost. At a
 	// segment's end, the name of the next one shows them.
@@ -213,14 +215,14 @@ func (w *segmentRewrite) rewrite(c extent) error {
 		err = w.addCopy(c)
 	}
 	if err == nil && staysAfter {
-		err = w.keep(c, c.start, c.end, false)
+		err = w.keep(c, c.start, c.end, c.span.From, false)
 	}
 	// if the bad bytes stay before the copy, the damaged offsets behind it have none. So a new segment begins behind those offsets too.
 	if err == nil && staysBefore && c.span.To > w.to && c.end < c.size && w.size > 0 {
 		err = w.beginSegment(c.span.To)
 	}
 	if err == nil {
-		err = w.keep(c, c.end, c.size, true)
+		err = w.keep(c, c.end, c.size, c.following, true)
 	}
 	if err == nil {
 		err = w.flush()
@@ -261,25 +263,32 @@ func (w *segmentRewrite) flush() error {
 	return err
 }
 
-// keep copies the bytes between two positions of an old segment. Other damage among them is copied as it is, for its own repair. If
+// keep copies the bytes between two positions of an old segment, where the offset next is expected.
+// Other damage among them is copied as it is, for its own repair. If
 // withBatches is false, keep copies only such bad bytes.
-func (w *segmentRewrite) keep(c extent, pos, end int64, withBatches bool) error {
+func (w *segmentRewrite) keep(c extent, pos, end, next int64, withBatches bool) error {
 	if pos == end {
 		return nil
 	}
-	walk, err := w.log.Files.WalkIntactBatches(c.segment, end, c.limit, 0)
+	walk, err := w.log.Files.WalkIntactBatches(c.segment, 0, segment.OffsetRange{})
 	if err != nil {
 		return err
 	}
 	defer walk.Close()
-	walk.Scan.Pos = pos
-	if withBatches {
-		walk.Scan.Next = w.next
-	} else {
-		end = max(pos, walk.Scan.Size)
+	walk.MoveTo(pos, next)
+	if !withBatches { // a file that has become shorter has no bytes to keep there
+		info, err := walk.File.Stat()
+		if err != nil {
+			return err
+		}
+		end = min(end, info.Size())
+		defer func() { w.replaced = nil }()
+		if err := w.findReplaced(); err != nil {
+			return err
+		}
 	}
-	for walk.Next() {
-		err := w.keepBadBytes(walk.Scan.File, pos, walk.Header.Pos)
+	for walk.Next() && walk.Header.End() <= end {
+		err := w.keepBadBytes(walk.File, pos, walk.Header.Pos)
 		if err == nil && withBatches {
 			err = w.addBatch(&walk.Header, walk.Batch)
 		}
@@ -291,7 +300,7 @@ func (w *segmentRewrite) keep(c extent, pos, end int64, withBatches bool) error 
 	if walk.Err != nil {
 		return walk.Err
 	}
-	return w.keepBadBytes(walk.Scan.File, pos, end)
+	return w.keepBadBytes(walk.File, pos, end)
 }
 
 func (w *segmentRewrite) keepBadBytes(f vfs.File, pos, end int64) error {
@@ -300,12 +309,40 @@ func (w *segmentRewrite) keepBadBytes(f vfs.File, pos, end int64) error {
 		if err := errors.Join(w.flush(), vfs.ReadOrZeros(f, piece, pos)); err != nil {
 			return err
 		}
+		w.spoilReplaced(piece)
 		if _, err := out.File.WriteAt(piece, out.Size()); err != nil {
 			return err
 		}
 		out.Segment.Size.Add(int64(len(piece)))
 	}
 	return nil
+}
+
+// batchMark identifies a batch whatever its base offset says. It is the bytes of a header from the magic on, with the checksum.
+type batchMark [20]byte
+
+func (w *segmentRewrite) findReplaced() error {
+	w.replaced = map[batchMark]bool{}
+	for scan := w.batches(); ; {
+		if more, err := scan.Scan(); !more {
+			return err
+		}
+		if header, err := scan.PeekHeader(scan.Header.Pos); err != nil {
+			return err
+		} else if scan.Header.Magic >= 2 {
+			w.replaced[batchMark(header[protocol.BatchMagicPos:])] = true
+		}
+	}
+}
+
+// spoilReplaced overwrites the magic of the batches in bad bytes that the copy has too. Such a batch can have a valid checksum and a wrong base
+// offset. Beside the copy, that offset could happen to fit, and the batch would be served a second time, in the place of another one.
+func (w *segmentRewrite) spoilReplaced(bad []byte) {
+	for ; w.replaced != nil && len(bad) >= len(batchMark{}); bad = bad[1:] {
+		if bad[0] == 2 && w.replaced[batchMark(bad)] {
+			bad[0] = 0xff
+		}
+	}
 }
 
 // addCopy writes the batches of the copy that belong into the segment of c.

@@ -33,9 +33,10 @@ type producerReplay struct {
 	// open in either case. If the replay ended before the marker, consumers would take the aborted records for committed ones.
 	undecided map[int64]bool
 	// openAtDamage is the first offset of the oldest of those transactions when the replay reached other damage, or math.MaxInt64.
-	openAtDamage int64
-	isComplete   bool  // the replay knows of all batches that the log has ever had
-	firstDamage  int64 // the offset of the first other damage that the replay has passed, or math.MaxInt64
+	openAtDamage    int64
+	hasChangedIndex bool
+	isComplete      bool  // the replay knows of all batches that the log has ever had
+	firstDamage     int64 // the offset of the first other damage that the replay has passed, or math.MaxInt64
 }
 
 // AppendAbortedTxn implements [AbortedTxnAppender].
@@ -125,6 +126,10 @@ func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error
 			return err
 		})
 	}
+	// After a crash, only its checksum in the checkpoint shows that a transaction index existed.
+	if err == nil && p.hasChangedIndex {
+		err = l.Files.DataDir.RecoveryPoints.StoreIfStale()
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -199,29 +204,27 @@ func (p *producerReplay) correctLocked(s *segment.Segment, from int64, isAtEnd b
 // replaySegment applies the batches of the segment that holds p.offset, up to the offset end. It returns that segment.
 func (p *producerReplay) replaySegment(end int64) (*segment.Segment, error) {
 	l := p.log
-	segments, limit, size := l.Files.SegmentsAndEnd()
+	segments, limit, _ := l.Files.SegmentsAndEnd()
 	i := segments.Floor(p.offset)
 	if i < 0 || end > limit {
 		return nil, ErrRepairOutdated
 	}
 	s := segments[i]
-	if i < len(segments)-1 {
-		limit, size = segments[i+1].BaseOffset, s.Size.Load()
-	}
-	end = min(end, limit)
-	walk, err := l.Files.WalkIntactBatches(s, size, limit, p.offset-1)
+	walk, err := l.Files.WalkIntactBatches(s, p.offset-1, segment.OffsetRange{From: p.from, To: p.to})
 	if err != nil {
 		return nil, err
 	}
 	defer walk.Close()
+	size, limit := walk.Size, walk.EndOffset
+	end = min(end, limit)
 	history := l.Producers.Limit.HistoryLimit()
-	for pos := walk.Scan.Pos; p.offset < end; pos = walk.Header.End() {
+	for pos := walk.Header.Pos; p.offset < end; pos = walk.Header.End() {
 		more, h := walk.Next(), &walk.Header
 		if walk.Err != nil {
 			return nil, walk.Err
 		}
 		if !more {
-			if isOwnGap := p.from < limit && p.offset < p.to; pos == size && i < len(segments)-1 && !isOwnGap {
+			if isOwnGap := p.from < limit && p.offset < p.to; pos == size && !walk.IsActive && !isOwnGap {
 				l.Files.AddShortSegment(s, segment.OffsetRange{From: p.offset, To: limit})
 			}
 			return s, p.skipTo(s, end, limit, pos < size)
@@ -335,5 +338,6 @@ func (p *producerReplay) correctTxnIndexLocked(s *segment.Segment, from int64) e
 	if slices.Equal(entries, listed) {
 		return nil
 	}
+	p.hasChangedIndex = true
 	return l.Files.ReplaceTxnIndexLocked(s, entries)
 }

@@ -61,7 +61,7 @@ func (l *Target) salvageNeighbors(damaged segment.OffsetRange) error {
 // rewriteIfRescued replaces the file of a segment with what can be read of it, if direct I/O reads more of offsets than the page cache.
 func (r *replacement) rewriteIfRescued(s *segment.Segment, offsets segment.OffsetRange) (isRewritten bool, _ error) {
 	l := r.log
-	walk, err := l.Files.WalkIntactBatches(s, s.Size.Load(), l.Files.LogEndOffset(), offsets.From-1)
+	walk, err := l.Files.WalkIntactBatches(s, offsets.From-1, segment.OffsetRange{})
 	if err != nil {
 		return false, err
 	}
@@ -70,7 +70,7 @@ func (r *replacement) rewriteIfRescued(s *segment.Segment, offsets segment.Offse
 	for !hasBatch && walk.Next() && walk.Header.BaseOffset < offsets.To {
 		hasBatch = walk.Header.BaseOffset >= offsets.From
 	}
-	file, _ := walk.Scan.File.(*segment.SalvagedFile)
+	file := walk.File
 	if !hasBatch || !file.HasRescued {
 		return false, walk.Err
 	}

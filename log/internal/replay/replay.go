@@ -117,20 +117,17 @@ func (ps *Producers) Replay(p *producer.StateManager, segments segment.List, fro
 // them as damage. Unlike [segment.Set.ScanRange], it reads and verifies all records.
 func (ps *Producers) scanProducerBatches(segments segment.List, from, to int64, see func(*segment.Segment, *protocol.RecordBatch, []byte) error) error {
 	for i := max(segments.Floor(from), 0); i < len(segments) && segments[i].BaseOffset < to; i++ {
-		s, size, limit := segments[i], segments[i].Size.Load(), max(to, ps.files.LogEndOffset())
-		if i+1 < len(segments) {
-			limit = segments[i+1].BaseOffset
-		}
-		walk, err := ps.files.WalkIntactBatches(s, size, limit, from-1)
+		s := segments[i]
+		walk, err := ps.files.WalkIntactBatches(s, from-1, segment.OffsetRange{})
 		if err != nil {
 			return err
 		}
-		for pos, next := walk.Scan.Pos, s.BaseOffset; err == nil && next < to; pos, next = walk.Header.End(), walk.Header.LastOffset+1 {
+		for pos, next := walk.Header.Pos, s.BaseOffset; err == nil && next < to; pos, next = walk.Header.End(), walk.Header.LastOffset+1 {
 			if !walk.Next() {
-				if err = walk.Err; err == nil && pos < size {
-					_ = ps.files.AddBadBytes(s, segment.OffsetRange{From: next, To: limit}) // it is known even if it cannot be stored
-				} else if err == nil && i+1 < len(segments) {
-					ps.files.AddShortSegment(s, segment.OffsetRange{From: next, To: limit})
+				if err = walk.Err; err == nil && pos < walk.Size {
+					_ = ps.files.AddBadBytes(s, segment.OffsetRange{From: next, To: walk.EndOffset}) // it is known even if it cannot be stored
+				} else if err == nil && !walk.IsActive {
+					ps.files.AddShortSegment(s, segment.OffsetRange{From: next, To: walk.EndOffset})
 				}
 				break
 			}

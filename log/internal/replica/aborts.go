@@ -23,7 +23,8 @@ type abortedTxns struct {
 	log       *Log
 	replayMu  sync.Mutex // held by a reader that replays transactions; it is taken before the log's lock, and after that of a repair
 	undecided atomic.Pointer[undecidedTxns]
-	reported  *index.Txn // the last index whose damage was logged; guarded by the log's lock
+	rebuilds  atomic.Uint32 // counts the rebuilt indexes; a reader begins again if it changes during its read
+	reported  *index.Txn    // the last index whose damage was logged; guarded by the log's lock
 }
 
 // collect searches the transaction indexes of segments for aborted transactions that overlap the offsets [first, end). A
@@ -94,7 +95,9 @@ func (a *abortedTxns) rebuildTxnIndex(s *segment.Segment, x *index.Txn) error {
 	if l.Err() != nil || l.files.IsSegmentGone(s) || s.TxnIndex.Load() != x || hasGrown || l.files.Truncations.Load() != truncations || l.files.KnownDamage() != damage {
 		return segment.ErrGone
 	}
-	a.undecided.Store(nil) // an entry that has outlasted its marker is lost now, and decides its transaction no longer
+	// An entry that has outlasted its marker is lost now, and decides its transaction no longer.
+	a.undecided.Store(nil)
+	a.rebuilds.Add(1)
 	return l.files.ReplaceTxnIndexLocked(s, slices.DeleteFunc(replayed.aborted, func(t index.AbortedTxn) bool { return t.LastOffset < s.BaseOffset }))
 }
 

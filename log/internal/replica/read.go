@@ -99,7 +99,7 @@ func (l *Log) read(q segment.ReadRequest) (FetchData, error) {
 	// Read up to the next range that is damaged or given up. If there is no batch before it, fail or go on behind it.
 	for list := l.files.KnownDamage(); q.Offset < limit; {
 		barrier, damage := list.FirstFrom(q.Offset)
-		undecided := l.aborts.undecided.Load()
+		rebuilds := l.aborts.rebuilds.Load()
 		if upTo == segment.UpToLastStable {
 			first, cause, err := l.aborts.firstUndecided(list, q.Offset)
 			if err != nil {
@@ -120,7 +120,7 @@ func (l *Log) read(q segment.ReadRequest) (FetchData, error) {
 				// A transaction whose abort marker was given up must not be listed behind that marker. The consumer would never see the
 				// marker, and would skip the producer's later records too. So the search begins at q.offset.
 				data.AbortedTransactions, err = l.abortedBetween(segments, i, q.Offset, r.NextOffset)
-				if err == nil && (l.files.KnownDamage() != list || l.aborts.undecided.Load() != undecided) {
+				if err == nil && (l.files.KnownDamage() != list || l.aborts.rebuilds.Load() != rebuilds) {
 					err = segment.ErrGone // an index may have been rebuilt without batches that the old list has as intact
 				}
 				if err != nil {

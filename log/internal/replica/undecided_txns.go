@@ -84,7 +84,7 @@ func (a *abortedTxns) findUndecidedTxns(list *segment.DamageList) (*undecidedTxn
 // transaction, the error is a [segment.DamageError].
 func (l *Log) AbortedTxnsIn(from, to int64) ([]index.AbortedTxn, error) {
 	for {
-		seen, list, undecided := l.files.CaptureReaderView(), l.files.KnownDamage(), l.aborts.undecided.Load()
+		seen, list, rebuilds := l.files.CaptureReaderView(), l.files.KnownDamage(), l.aborts.rebuilds.Load()
 		first, damage, err := l.aborts.firstUndecided(list, from)
 		if err == nil && first < to {
 			return nil, damage
@@ -94,7 +94,7 @@ func (l *Log) AbortedTxnsIn(from, to int64) ([]index.AbortedTxn, error) {
 			segments := *seen.Segments
 			txns, err = l.aborts.collect(segments[max(0, segments.Floor(from)):], from, to)
 		}
-		if err == nil && (l.files.KnownDamage() != list || l.aborts.undecided.Load() != undecided) {
+		if err == nil && (l.files.KnownDamage() != list || l.aborts.rebuilds.Load() != rebuilds) {
 			continue
 		}
 		if err == nil || !l.changedSince(seen, err) {

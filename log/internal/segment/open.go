@@ -248,13 +248,9 @@ func (set *Set) openFile(s *Segment, create bool) (*Handle, error) {
 // replaceRemovedSegment is [Set.Acquire] for a segment whose file was removed while it was closed. It puts an empty file in its
 // place, and notes its offsets as damaged. The log would otherwise go offline, and get no repair. cause is the error of opening the file.
 func (set *Set) replaceRemovedSegment(s *Segment, cause error) (*Handle, error) {
-	segments, end, _ := set.SegmentsAndEnd()
-	i := segments.Floor(s.BaseOffset)
-	if i < 0 || segments[i] != s {
+	_, end, _, err := set.boundsOf(s)
+	if err != nil {
 		return nil, cause
-	}
-	if i+1 < len(segments) {
-		end = segments[i+1].BaseOffset
 	}
 	o, err := set.Acquire(s, true)
 	if err != nil {

@@ -194,6 +194,18 @@ func (set *Set) SegmentsAndEnd() (segments List, logEndOffset, activeSize int64)
 	}
 }
 
+// boundsOf returns the size of a segment and the offset at which it ends. The two belong together, also while it is appended to.
+func (set *Set) boundsOf(s *Segment) (size, endOffset int64, isActive bool, _ error) {
+	segments, endOffset, size := set.SegmentsAndEnd()
+	switch i := segments.Floor(s.BaseOffset); {
+	case i < 0 || segments[i] != s:
+		return 0, 0, false, ErrGone
+	case i+1 < len(segments):
+		return s.Size.Load(), segments[i+1].BaseOffset, false, nil
+	}
+	return size, endOffset, true, nil
+}
+
 // IsSegmentGone reports whether a segment no longer belongs to the log, or is about to be replaced.
 func (set *Set) IsSegmentGone(s *Segment) bool {
 	if s.Gone.Load() {

@@ -41,6 +41,9 @@ type Verifier struct {
 	OpensAll  bool // also decrypt each sealed batch, which authenticates its header
 	OnlyFinds bool // note nothing, and return a DamageError for accepted losses too
 
+	ignoresEpochs bool
+	repaired      OffsetRange // see WalkIntactBatches
+
 	Pos    int64       // where the next batch begins
 	Next   int64       // the lowest offset that the next batch may have
 	Header Header      // of the batch that was passed last
@@ -88,14 +91,9 @@ var (
 // OpenVerifier returns a verifier at the beginning of a segment. The caller must close it.
 func (set *Set) OpenVerifier(s *Segment) (*Verifier, error) {
 	seen, known := set.CaptureReaderView(), set.KnownDamage()
-	segments, endOffset, size := set.SegmentsAndEnd()
-	i := segments.Floor(s.BaseOffset)
-	if i < 0 || segments[i] != s {
-		return nil, ErrGone
-	}
-	isActive := i == len(segments)-1
-	if !isActive {
-		endOffset, size = segments[i+1].BaseOffset, s.Size.Load()
+	size, endOffset, isActive, err := set.boundsOf(s)
+	if err != nil {
+		return nil, err
 	}
 	o, err := set.Acquire(s, false)
 	if err != nil {
@@ -222,7 +220,7 @@ func (v *Verifier) verify(h Header, opens bool) error {
 	if err := v.verifyChecksum(h); err != nil {
 		return err
 	}
-	if err := v.verifyOffsets(h); err != nil {
+	if err := v.verifyOffsets(h); err != nil || v.ignoresEpochs {
 		return err
 	}
 	if err := v.verifyEpoch(h); err != nil || !opens {
@@ -321,7 +319,7 @@ func (v *Verifier) verifyEpoch(h Header) error {
 	expected := v.epoch
 	// A neighbor with a wrong base offset would be compared with the epoch of other offsets.
 	following, err := v.headerAt(h.End())
-	isInOrder := following.BaseOffset == h.LastOffset+1 || (following.BaseOffset > h.LastOffset && v.ExpectsGaps(h))
+	isInOrder := following.BaseOffset == h.LastOffset+1 || (following.BaseOffset > h.LastOffset && following.LastOffset < v.endOffset && v.ExpectsGaps(h))
 	if err == nil && isInOrder && v.isEpochDisputed(following) {
 		return nil
 	}
@@ -359,19 +357,29 @@ func (v *Verifier) verifySeal(h Header) error {
 	if cfg.Cipher == nil {
 		return nil
 	}
-	stored := make([]byte, 0, h.Size)
-	for pos := h.Pos; pos < h.End(); pos = h.Pos + int64(len(stored)) {
-		b, err := v.bytesAt(pos, 1, h.End())
-		if err != nil {
-			return err
-		}
-		stored = append(stored, b[:min(int64(len(b)), h.End()-pos)]...)
+	stored, err := v.appendBatch(nil, h)
+	if err != nil {
+		return err
 	}
-	_, err := cfg.AppendOpened(stored[:0], stored, v.set.Partition.Partition)
+	_, err = cfg.AppendOpened(stored[:0], stored, v.set.Partition.Partition)
 	if err == nil || errors.As(err, new(*keys.UnknownKeyError)) {
 		return nil
 	}
 	return v.corrupt(h.Pos, err)
+}
+
+// appendBatch appends the stored bytes of a batch to dst.
+func (v *Verifier) appendBatch(dst []byte, h Header) ([]byte, error) {
+	dst = slices.Grow(dst, int(h.Size))
+	for pos := h.Pos; pos < h.End(); {
+		b, err := v.bytesAt(pos, 1, h.End())
+		if err != nil {
+			return dst, err
+		}
+		b = b[:min(int64(len(b)), h.End()-pos)]
+		dst, pos = append(dst, b...), pos+int64(len(b))
+	}
+	return dst, nil
 }
 
 // verifyEnd is called behind the last batch. It reports the offsets up to the next segment as missing, if they should be there.
@@ -461,6 +469,10 @@ func (v *Verifier) resumesAt(pos int64, bad Header) (h Header, ok bool, err erro
 	h, err = v.headerAt(pos)
 	if err == nil && h.BaseOffset >= v.Next && h.LastOffset < v.endOffset {
 		ok = v.isFollowedWithoutGap(h) || (bad.Size > 0 && bad.End() == pos && bad.LastOffset+1 == h.BaseOffset) || v.isBetweenHoles(h)
+		// While a start looks for the end of the log, nothing can confirm its last batch. If we gave that batch up, it would be cut off.
+		if _, hasNext := v.headerOrEndAt(h.End()); v.endOffset == math.MaxInt64 && (h.End() == v.Size || !hasNext) {
+			ok = true
+		}
 		// Zeros can end inside a header, and lower its base offset. So the damaged batch must have room before this one.
 		if !ok && v.ExpectsGaps(h) && h.BaseOffset > v.Next {
 			following, err := v.headerAt(h.End())
@@ -478,9 +490,14 @@ func (v *Verifier) resumesAt(pos int64, bad Header) (h Header, ok bool, err erro
 }
 
 // isBetweenHoles reports whether a batch fills exactly the offsets between two known holes, as it does if a repair has got only this batch.
+// A wrong base offset can fit there by chance. The batch then overlaps the following one, unless that has no header.
 func (v *Verifier) isBetweenHoles(h Header) bool {
+	if following, err := v.headerAt(h.End()); err == nil && following.BaseOffset <= h.LastOffset {
+		return false
+	}
+	own := OffsetRange{h.BaseOffset, h.LastOffset + 1}
 	intact := v.set.WithoutHoles([]OffsetRange{{h.BaseOffset - 1, h.LastOffset + 2}})
-	return slices.Equal(intact, []OffsetRange{{h.BaseOffset, h.LastOffset + 1}})
+	return own == v.repaired || slices.Equal(intact, []OffsetRange{own})
 }
 
 // report notes damage. It returns a [DamageError] if the damage keeps a reader from reading on from offset.

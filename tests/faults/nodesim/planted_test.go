@@ -75,8 +75,8 @@ var bugsOfDamage = []plantedBug{
 	{"repairs no transaction index", "exactly-once", "log/internal/repair/producers.go", "if slices.Equal(entries, listed) {", "if BUG || slices.Equal(entries, listed) {"},
 	{"repairs no producer state", "", "log/internal/repair/producers.go", "if p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {",
 		"if !BUG && (p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete)) {"},
-	{"drops the batches behind a repaired range", "compaction", "log/internal/repair/install.go", "err = w.keep(c, c.end, c.size, true)",
-		"if !BUG { err = w.keep(c, c.end, c.size, true) }"},
+	{"drops the batches behind a repaired range", "compaction", "log/internal/repair/install.go", "err = w.keep(c, c.end, c.size, c.following, true)",
+		"if !BUG { err = w.keep(c, c.end, c.size, c.following, true) }"},
 	{"takes the damage of a source for a gap", "", "log/internal/replica/copy.go", "			return repair.Copy{}, nil",
 		"if BUG { return repair.Copy{Has: wanted, Next: wanted.To, AnchorOffset: wanted.To - 1, AnchorEpoch: l.EpochForOffset(wanted.To - 1), " +
 			"HighWatermark: end, Bounds: l.CompactionBounds()}, nil }; return repair.Copy{}, nil"},
