@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// A log can have batches without records; see log/empty_batches.go. Most consumers move their position to the end of each batch, but
+// A log can have batches without records; see package log/internal/segment. Most consumers move their position to the end of each batch, but
 // KafkaJS and kafka-go move it only by records:
 //
 //   - If a response has only empty batches, KafkaJS repeats its request for ever, and kafka-go goes back to offset 1.
