@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -336,6 +337,9 @@ func (p *process) before(op crashfs.Op) error {
 	}
 	if op.Changes {
 		p.tracef("    %s %s %s", op.Kind, op.Path, op.To)
+	}
+	if path := cmp.Or(op.To, op.Path); (op.Kind == crashfs.Create || op.Kind == crashfs.Rename) && !isListed(filepath.Base(path)) {
+		panic("docs/internals/disk-format.md does not list " + path)
 	}
 	return nil
 }

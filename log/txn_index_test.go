@@ -12,7 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -238,5 +240,28 @@ func TestTransactionIsUndecidedWhenTheSegmentOfItsDamagedMarkerIsLost(t *testing
 	}
 	if data, err := r.ReadLocal(4, 1, UpToLastStable, true); err == nil && len(data.AbortedTransactions) == 0 {
 		t.Errorf("the aborted record is served as a committed one, with the damage %+v", r.Damage())
+	}
+}
+
+// A read finds that an entry decides its transaction, and then has to rebuild the index, which loses that entry.
+func TestReadThatRebuildsAnIndexChecksItsTransactionsAgain(t *testing.T) {
+	batches := plainBatches(t, 12)
+	batches[4], batches[6] = transactionalBatch(t, 4, 7, 0), markerAt(6, 7, false)
+	binary.BigEndian.PutUint32(batches[6][12:], 0) // the leader epoch
+	r := newRepairedReplica(t, false, batches...)
+	r.flip(6, protocol.BatchOverhead+5)
+	noError(t, filesOf(r.Log).DoubtAbortsIn(6, 7))
+	// The search for undecided transactions reads the index first, and then a snapshot.
+	x, isDamaged := filesOf(r.Log).Segments()[1].TxnIndex.Load(), false
+	r.fsys.Faulty = crashfs.WithFaults(r.fsys.disk, func(op crashfs.Op) error {
+		if !isDamaged && strings.HasSuffix(op.Path, producer.SnapshotSuffix) {
+			isDamaged = true
+			x.MarkCorrupt()
+		}
+		return nil
+	})
+	data, err := r.ReadLocal(4, 1, UpToLastStable, true)
+	if !isDamaged || !errors.Is(err, ErrDamaged) {
+		t.Errorf("the read gets %d bytes, the aborts %v, and the error %v", data.Region.Size(), data.AbortedTransactions, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"go/types"
 	"io/fs"
+	"maps"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -381,5 +382,54 @@ func TestNodePassesItsNetwork(t *testing.T) {
 			}
 			return true
 		})
+	}
+}
+
+// partsOfLog lists what each part of the storage engine may import of the others. All may import the small packages that are not listed.
+var partsOfLog = map[string]string{
+	"replica":  "repair cleaner durable replay segment datadir",
+	"repair":   "cleaner durable replay segment datadir",
+	"recovery": "durable replay journal segment datadir",
+	"cleaner":  "segment datadir",
+	"durable":  "replay journal segment datadir",
+	"replay":   "segment datadir",
+	"journal":  "segment datadir",
+	"segment":  "datadir",
+	"datadir":  "",
+}
+
+// Package log has the manager, and package replica has Log. So no part knows the manager, and no other part knows Log.
+func TestPartsOfLogImportOnlyDownwards(t *testing.T) {
+	for _, s := range sources(t) {
+		from, isPart := strings.CutPrefix(s.pkg(), "log/internal/")
+		for _, imported := range s.ownImports() {
+			to := strings.TrimPrefix(imported, "log/internal/")
+			_, isListed := partsOfLog[to]
+			if isPart && (imported == "log" || (isListed && !slices.Contains(strings.Fields(partsOfLog[from]), to))) {
+				t.Errorf("%s imports %s; %s may import only these parts: %s", s.name, imported, from, partsOfLog[from])
+			}
+		}
+	}
+}
+
+// A type that each feature adds a field to, in a package that has room for everything, is where no maintainer dares to change a line.
+func TestLogAndItsPartsStaySmall(t *testing.T) {
+	lines, fields, methods := map[string]int{}, 0, 0
+	for _, s := range sources(t) {
+		if s.isTest() || !strings.HasPrefix(s.name, "log/") {
+			continue
+		}
+		lines[s.pkg()] += positions.File(s.file.Pos()).LineCount()
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if f, ok := n.(*ast.FuncDecl); ok && f.Recv != nil && types.ExprString(f.Recv.List[0].Type) == "*Log" {
+				methods++
+			} else if spec, ok := n.(*ast.TypeSpec); ok && spec.Name.Name == "Log" && s.pkg() == "log/internal/replica" {
+				fields = spec.Type.(*ast.StructType).Fields.NumFields()
+			}
+			return true
+		})
+	}
+	if most := slices.Max(slices.Collect(maps.Values(lines))); fields == 0 || fields > 45 || methods > 220 || most > 7000 {
+		t.Errorf("Log has %d fields and %d methods, and the packages have these lines: %v", fields, methods, lines)
 	}
 }
