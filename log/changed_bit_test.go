@@ -98,7 +98,8 @@ func (d *stoppedDir) changeEachByte(t *testing.T, suffixes []string, check func(
 
 func TestChangedBitInStateFilesLosesNothing(t *testing.T) {
 	config := configWith(func(c *Config) { c.SegmentSize, c.IndexInterval, c.RetentionAge = 500, 100, Forever })
-	files := []string{"-checkpoint", PartitionMetadataName, checkpoint.CleanShutdownName, datadir.ProgressName, segment.IndexSuffix, segment.TimeIndexSuffix, producer.SnapshotSuffix}
+	files := []string{"-checkpoint", PartitionMetadataName, checkpoint.CleanShutdownName, datadir.ProgressName,
+		segment.IndexSuffix, segment.TimeIndexSuffix, producer.SnapshotSuffix}
 	for _, stop := range []stopKind{cleanStop, killStop, powerCutStop} {
 		t.Run(string(stop), func(t *testing.T) {
 			d := newStoppedDir(t, stop, config, func(m *Manager, l *Log) {

@@ -49,7 +49,8 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 					t.Fatalf("%s: %v", when, err)
 				}
 				data.Region.Release()
-				if got := data.AbortedTransactions; len(got) != 2 || got[0] != (AbortedTransaction{ProducerID: 1, FirstOffset: 0}) || got[1] != (AbortedTransaction{ProducerID: 2, FirstOffset: 2}) {
+				if got := data.AbortedTransactions; len(got) != 2 || got[0] != (AbortedTransaction{ProducerID: 1, FirstOffset: 0}) ||
+					got[1] != (AbortedTransaction{ProducerID: 2, FirstOffset: 2}) {
 					t.Errorf("%s: readers get %v", when, got)
 				}
 			}

@@ -166,7 +166,8 @@ func TestGapsOfEarlierVersionsAreKept(t *testing.T) {
 		first := want[slices.IndexFunc(want, func(offset int64) bool { return offset >= s.BaseOffset })]
 		for _, suffix := range segment.Suffixes {
 			os.Remove(filepath.Join(dir, "t-0", segment.FileName(first, suffix)))
-			if err := os.Rename(s.Path(filepath.Join(dir, "t-0"), suffix), filepath.Join(dir, "t-0", segment.FileName(first, suffix))); err != nil && suffix == segment.LogSuffix {
+			if err := os.Rename(s.Path(filepath.Join(dir, "t-0"), suffix),
+				filepath.Join(dir, "t-0", segment.FileName(first, suffix))); err != nil && suffix == segment.LogSuffix {
 				t.Fatal(i, err)
 			}
 		}

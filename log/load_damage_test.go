@@ -160,7 +160,8 @@ func TestTornTailIsSetAsideAndBlocksNothing(t *testing.T) {
 	}
 	kill(m)
 	fsys.damage(t, "/d/t-0/"+segment.FileName(0, segment.LogSuffix), func(b []byte) []byte { clear(b[size+70 : 2*size]); return b })
-	want := map[int64][]byte{1: contentOf(t, fsys, "/d/t-0/"+segment.FileName(0, segment.LogSuffix))[size:], 3: contentOf(t, fsys, "/d/t-0/"+segment.FileName(3, segment.LogSuffix))}
+	want := map[int64][]byte{1: contentOf(t, fsys, "/d/t-0/"+segment.FileName(0, segment.LogSuffix))[size:],
+		3: contentOf(t, fsys, "/d/t-0/"+segment.FileName(3, segment.LogSuffix))}
 
 	m = open("2")
 	wantHoles(t, m.Get(testPartition), 1)

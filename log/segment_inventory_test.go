@@ -137,7 +137,8 @@ func TestRemovedSegmentIsNoLoss(t *testing.T) {
 		"Apache Kafka is killed in its first pass": func(d *compactedDir) {
 			d.stop(killStop)
 			d.removeSegment(2)
-			noError(d.t, d.fsys.Rename("/d/t-0/"+segment.FileName(1, segment.LogSuffix+segment.ReplacedSuffix), "/d/t-0/"+segment.FileName(2, segment.LogSuffix+segment.DeletedSuffix)))
+			noError(d.t, d.fsys.Rename("/d/t-0/"+segment.FileName(1, segment.LogSuffix+segment.ReplacedSuffix),
+				"/d/t-0/"+segment.FileName(2, segment.LogSuffix+segment.DeletedSuffix)))
 		},
 		"Apache Kafka is killed after its first pass": func(d *compactedDir) {
 			d.stop(killStop)

@@ -186,7 +186,8 @@ func TestTransactionWhoseMarkerAndIndexEntryAreLostIsNotServed(t *testing.T) {
 					noError(t, err)
 					noError(t, l.AcceptLoss(lost, found[0].Markers))
 				}
-				if data, err := read(first, UpToLastStable); err != nil || !slices.Contains(data.AbortedTransactions, AbortedTransaction{ProducerID: 7, FirstOffset: first}) {
+				if data, err := read(first, UpToLastStable); err != nil ||
+					!slices.Contains(data.AbortedTransactions, AbortedTransaction{ProducerID: 7, FirstOffset: first}) {
 					t.Errorf("after the damage has ended, the aborts are %v: %v", data.AbortedTransactions, err)
 				}
 			})

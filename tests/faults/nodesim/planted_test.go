@@ -72,7 +72,8 @@ var bugsOfSyncs = []plantedBug{
 // bugsOfDamage are in the repair of damaged replicas. Histories with damage show them.
 var bugsOfDamage = []plantedBug{
 	{"repairs only from the first other replica", "", "replication/repair.go", "	return others", "	if BUG { return others[:1] }; return others"},
-	{"repairs no transaction index", "exactly-once", "log/internal/repair/producers.go", "if slices.Equal(entries, listed) {", "if BUG || slices.Equal(entries, listed) {"},
+	{"repairs no transaction index", "exactly-once", "log/internal/repair/producers.go",
+		"if slices.Equal(entries, listed) {", "if BUG || slices.Equal(entries, listed) {"},
 	{"repairs no producer state", "", "log/internal/repair/producers.go", "if p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {",
 		"if !BUG && (p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete)) {"},
 	{"drops the batches behind a repaired range", "compaction", "log/internal/repair/install.go", "err = w.keep(c, c.end, c.size, c.following, true)",
@@ -103,7 +104,8 @@ var bugsOfRareSequences = []plantedBug{
 
 // bugsOfTransactions show records of open or aborted transactions to readers of committed records.
 var bugsOfTransactions = []plantedBug{
-	{"lets readers of committed records read open transactions", "exactly-once", "log/internal/replay/producers.go", "if unstable := ps.firstUnstable.Load(); unstable >= 0 &&",
+	{"lets readers of committed records read open transactions", "exactly-once", "log/internal/replay/producers.go",
+		"if unstable := ps.firstUnstable.Load(); unstable >= 0 &&",
 		"if unstable := ps.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
 	{"forgets aborted transactions beside others", "exactly-once", "log/internal/index/txn.go", "t.LastOffset+1) >= upperBound\n",
 		"t.LastOffset+1) >= upperBound || BUG\n"},
