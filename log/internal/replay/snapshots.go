@@ -2,6 +2,7 @@ package replay
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
@@ -12,6 +13,26 @@ import (
 // After SnapshotEvery appended bytes the producers' state is written to a file even if no segment is rolled. That
 // bounds the batches that a start after a kill must read again.
 const SnapshotEvery = 32 << 20
+
+// LoadLastSnapshot begins a replay beside the live state, and needs no lock. It returns a new state with the newest readable snapshot whose
+// offset is between lowest and highest, inclusive, and that offset. Without such a snapshot the state is empty, offset is lowest, and
+// isFound is false. Damage in the batches is no error, because these replays are what finds and repairs it.
+func (ps *Producers) LoadLastSnapshot(lowest, highest int64) (p *producer.StateManager, offset int64, isFound bool, _ error) {
+	p = ps.NewState()
+	if err := p.ListSnapshots(); err != nil {
+		return nil, 0, false, err
+	}
+	for _, at := range slices.Backward(p.Snapshots()) {
+		if at < lowest || at > highest || p.LoadSnapshot(at, ps.Limit.HistoryLimit()) != nil {
+			continue
+		}
+		if err := p.CloseVanishedTxns(ps.MayHaveBatchOf); err != nil && !segment.IsCorruptBatch(err) && !errors.Is(err, segment.ErrDamaged) {
+			return nil, 0, false, err
+		}
+		return p, at, true, nil
+	}
+	return p, lowest, false, nil
+}
 
 func (ps *Producers) SnapshotDue() bool {
 	ps.files.Mu.Lock()

@@ -196,17 +196,8 @@ type txnReplay struct {
 // and passes over those that are damaged.
 func (a *abortedTxns) replayTxns(from, end int64) (*txnReplay, error) {
 	l := a.log
-	state, offset := l.producers.NewState(), l.LocalStartOffset()
-	if err := state.ListSnapshots(); err != nil {
-		return nil, err
-	}
-	for _, at := range slices.Backward(state.Snapshots()) {
-		if offset <= at && at <= from && state.LoadSnapshot(at, l.producers.Limit.HistoryLimit()) == nil {
-			offset = at
-			break
-		}
-	}
-	if err := state.CloseVanishedTxns(l.producers.MayHaveBatchOf); err != nil && !segment.IsCorruptBatch(err) && !errors.Is(err, segment.ErrDamaged) {
+	state, offset, _, err := l.producers.LoadLastSnapshot(l.LocalStartOffset(), from)
+	if err != nil {
 		return nil, err
 	}
 	replay := &txnReplay{from: offset, state: state}
