@@ -94,6 +94,7 @@ func ParseFullHeader(b []byte, pos int64) (h Header, full protocol.RecordBatch, 
 // Scanner walks the batch headers of a segment's file. It reads one window of the file at a time and skips the records
 // where it can. Scanners are kept in pools so that their window buffers are reused.
 type Scanner struct {
+	Open   *Handle // the segment, if the scanner is from [Set.OpenScanner]
 	file   vfs.File
 	Path   string
 	End    int64 // file position at which the batches end
@@ -109,17 +110,17 @@ type Scanner struct {
 	Batch  protocol.RecordBatch // the whole header, if header.magic is 2
 }
 
-// Reset starts a new scan from pos to end. A batch must begin at pos.
+// Reset starts a new scan of a file from pos to end. A batch must begin at pos.
 func (s *Scanner) Reset(file vfs.File, path string, pos, end int64) {
-	s.file = file
-	s.Path = path
-	s.start = pos
-	s.Next = pos
-	s.End = end
-	s.at = 0
-	s.filled = 0
-	s.Header = Header{}
-	s.Whole = false
+	s.file, s.Path = file, path
+	s.Restart(pos, end)
+}
+
+// Restart is [Scanner.Reset] for the same file.
+func (s *Scanner) Restart(pos, end int64) {
+	s.start, s.Next, s.End = pos, pos, end
+	s.at, s.filled = 0, 0
+	s.Header, s.Whole = Header{}, false
 }
 
 // NewScanner returns a scanner that reads window bytes at a time. Long scans use a larger window.
@@ -142,8 +143,33 @@ func takeScanner(pool *sync.Pool, window int) *Scanner {
 	return s
 }
 
-// Release returns a pooled scanner.
-func (s *Scanner) Release() { s.pool.Put(s) }
+// OpenScanner opens a segment, and returns a scanner for a few batches that stands at its beginning. The caller must release the scanner.
+func (set *Set) OpenScanner(s *Segment) (*Scanner, error) { return set.openScanner(s, PooledScanner) }
+
+// OpenLongScanner is [Set.OpenScanner] for a scan of many batches.
+func (set *Set) OpenLongScanner(s *Segment) (*Scanner, error) {
+	return set.openScanner(s, PooledLongScanner)
+}
+
+func (set *Set) openScanner(s *Segment, take func() *Scanner) (*Scanner, error) {
+	o, err := set.Acquire(s, false)
+	if err != nil {
+		return nil, err
+	}
+	scan := take()
+	scan.Open = o
+	scan.Reset(o.File.Raw, o.Path, 0, s.Size.Load())
+	return scan, nil
+}
+
+// Release returns a pooled scanner, and releases the segment that it has opened.
+func (s *Scanner) Release() {
+	if s.Open != nil {
+		s.Open.File.Release()
+		s.Open = nil
+	}
+	s.pool.Put(s)
+}
 
 // BatchBytes returns the current batch. If the whole batch is in the window, the result points into the window. Otherwise the
 // batch is read into buf, which grows as needed.

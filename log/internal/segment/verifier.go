@@ -108,6 +108,19 @@ func (set *Set) OpenVerifier(s *Segment) (*Verifier, error) {
 	return v, nil
 }
 
+// OpenVerifierAt is [Set.OpenVerifier] followed by [Verifier.SeekOffset].
+func (set *Set) OpenVerifierAt(s *Segment, offset int64) (*Verifier, error) {
+	v, err := set.OpenVerifier(s)
+	if err != nil {
+		return nil, err
+	}
+	if err := v.SeekOffset(offset); err != nil {
+		v.Close()
+		return nil, err
+	}
+	return v, nil
+}
+
 func (v *Verifier) Close() {
 	v.Open.File.Release()
 	*v = Verifier{verifierWindow: verifierWindow{buf: v.buf}}
