@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
-	"io/fs"
-	"math"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
@@ -17,14 +14,7 @@ import (
 // settleSegmentEnd deals with what follows the intact batches of r.segments[i]: it describes that place, gets the verdict, and carries it out.
 func (r *logLoad) settleSegmentEnd(i int, rec *segmentRecovery) error {
 	s := r.segments[i]
-	isTruncated := errors.Is(rec.badBytes, errOverlap) && rec.next >= r.syncedEnd() // see segmentRecovery.limit
-	e := segmentEnding{next: rec.next, limit: rec.limit, isLast: rec.limit == math.MaxInt64, isBad: rec.badBytes != nil && !isTruncated}
-	if e.isLast {
-		e.limit = r.expectedEnd(s, rec.end)
-	} else {
-		e.gap = r.kindOfGap(s, e.next, e.limit)
-	}
-
+	e := r.describeEnd(rec)
 	v := r.judge(e.kind(), e.next)
 
 	isHole, end := v == damaged || v == lost, e.next
@@ -50,10 +40,10 @@ func (r *logLoad) settleSegmentEnd(i int, rec *segmentRecovery) error {
 	return r.cutTornTail(s, rec.end, rec.next, rec.badBytes)
 }
 
-// keepHole notes the hole behind r.segments[i], which ends at the offset to. If no segment begins there, it adds one. The journal may
+// keepHole lists the hole behind r.segments[i], which ends at the offset to. If no segment begins there, it adds one. The journal may
 // have later batches, which then go into that segment.
 func (r *logLoad) keepHole(i int, e segmentEnding, to int64, cause error) error {
-	// The note comes first. After a crash between the two steps, the new segment would otherwise hide that the end was lost.
+	// The list comes first. After a crash between the two steps, the new segment would otherwise hide that the end was lost.
 	if err := r.addLoss(r.segments[i], e.next, to, cause); err != nil {
 		return err
 	}
@@ -69,7 +59,7 @@ func (r *logLoad) keepHole(i int, e segmentEnding, to int64, cause error) error 
 	return nil
 }
 
-// addHole notes the offsets [from, to) of segment s as damage. cause is nil if the batches have left no bytes.
+// addHole lists the offsets [from, to) of segment s as damage. cause is nil if the batches have left no bytes.
 func (r *logLoad) addHole(s *segment.Segment, from, to int64, cause error) error {
 	d := segment.Damage{From: max(from, r.LogStart), To: to, File: s.Path(r.dir, segment.LogSuffix), IsMissing: cause == nil,
 		Cause: cmp.Or(cause, segment.ErrMissingBatches).Error()}
@@ -126,7 +116,7 @@ func (r *logLoad) cutTornTail(s *segment.Segment, pos, next int64, cause error) 
 
 // appendToCutFile durably adds bytes to the file for an offset. An earlier start may have cut the log at the same offset.
 func (r *logLoad) appendToCutFile(offset int64, tail io.Reader) (path string, err error) {
-	path = filepath.Join(r.dir, segment.FileName(offset, segment.CutSuffix))
+	path = r.path(segment.FileName(offset, segment.CutSuffix))
 	f, err := r.files.FS.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return path, err
@@ -147,7 +137,7 @@ func (r *logLoad) appendToCutFile(offset int64, tail io.Reader) (path string, er
 // cutSegments sets aside whole segments behind a torn tail. It renames them, which needs no room.
 func (r *logLoad) cutSegments(segments segment.List) error {
 	r.files.Logger.Warn("cutting off the segments behind an incomplete tail that is not known to have been synced",
-		"partition", r.files.Partition, "baseOffset", segments[0].BaseOffset, "segments", len(segments), "savedTo", filepath.Join(r.dir, "*"+segment.CutSuffix))
+		"partition", r.files.Partition, "baseOffset", segments[0].BaseOffset, "segments", len(segments), "savedTo", r.path("*"+segment.CutSuffix))
 	for _, s := range slices.Backward(segments) {
 		if err := r.files.CloseSegmentLocked(s); err != nil {
 			return err
@@ -163,9 +153,109 @@ func (r *logLoad) cutSegments(segments segment.List) error {
 	return r.deleteSegmentsLater(segments)
 }
 
-// rememberCutFile remembers a file that an earlier start has left.
-func (r *logLoad) rememberCutFile(f fs.DirEntry, offset int64) {
-	if info, err := f.Info(); err == nil {
-		r.files.AddCutFile(offset, info.ModTime())
+// createFirstSegment creates the first segment of an empty log that starts at base. The file name shows the next start where the
+// log begins, even after a power cut.
+func (r *logLoad) createFirstSegment(base int64) error {
+	if base == 0 {
+		r.segments = segment.List{r.files.EmptySegment(0, r.files.NowMs())}
+		return nil
 	}
+	s, err := r.files.NewSegmentLocked(base, r.files.NowMs())
+	r.segments = segment.List{s}
+	return err
+}
+
+// replaceMissingFirstSegment gives a log whose oldest segments are missing an empty one in their place, so that their offsets become a
+// hole. Otherwise the log would begin later, and as the leader it would make its followers delete the last copies of those records.
+func (r *logLoad) replaceMissingFirstSegment() error {
+	start, knowsStart := r.expectedStart()
+	mayBeRetention := r.mayRetentionHavePassed(start)
+	if mayBeRetention { // the file that shows it stays until the start has written the epochs, because another crash may come first
+		r.disk.Dir.ScheduleDeletion(r.disk, r.deletedLogs[0], 0)
+	} else if len(r.deletedLogs) > 0 {
+		if err := r.removeLeftovers(r.deletedLogs[0]); err != nil {
+			return err
+		}
+	}
+	if len(r.segments) == 0 {
+		if r.isFirstSegmentInJournal() {
+			start = 0
+		} else if r.expectedEnd(&segment.Segment{BaseOffset: start}, 0) <= start {
+			return nil
+		}
+		return r.createFirstSegment(start)
+	}
+	first := r.segments[0]
+	if !r.keepsEnd || !knowsStart || start >= first.BaseOffset {
+		return nil
+	}
+	if mayBeRetention {
+		if !r.hasOrphanIn(0, first.BaseOffset) {
+			return nil
+		}
+		start = max(start, slices.Min(r.orphans))
+	}
+	s := segment.New(start, r.files.NowMs())
+	if err := r.addLoss(s, start, first.BaseOffset, nil); err != nil {
+		return err
+	}
+	if err := r.createEmptyFile(s, segment.LogSuffix); err != nil {
+		return err
+	}
+	r.segments, r.recovered = slices.Insert(r.segments, 0, s), true
+	// Retention goes by the time of an empty file, and must not wait for this one longer than for the next segment.
+	info, err := r.files.FS.Stat(first.Path(r.dir, segment.LogSuffix))
+	if err != nil {
+		return err
+	}
+	return r.files.FS.SetModTime(s.Path(r.dir, segment.LogSuffix), info.ModTime())
+}
+
+// createEmptyFile creates a file of a segment, unless it exists.
+func (r *logLoad) createEmptyFile(s *segment.Segment, suffix string) error {
+	f, err := r.files.FS.OpenFile(s.Path(r.dir, suffix), os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// removeStrayFiles removes the indexes without a segment, and then the files that were renamed for deletion, except the oldest. That one is
+// left to [logLoad.replaceMissingFirstSegment].
+func (r *logLoad) removeStrayFiles() error {
+	for _, name := range r.strayIndexes {
+		r.files.Logger.Warn("found an orphaned index file, with no log file, removing it", "partition", r.files.Partition, "file", name)
+		if err := r.removeLeftovers(name); err != nil {
+			return err
+		}
+	}
+	return r.removeLeftovers(r.deletedLogs[min(1, len(r.deletedLogs)):]...)
+}
+
+// removeLeftovers removes files that are no longer needed. An error that concerns only one file is logged and ignored.
+func (r *logLoad) removeLeftovers(names ...string) error {
+	for _, name := range names {
+		r.tidied = true
+		if err := vfs.RemoveIfExists(r.files.FS, r.path(name)); err != nil && vfs.IsSingleFileError(err) {
+			r.files.Logger.Warn("a file that is no longer needed cannot be removed", "path", r.path(name), "err", err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteSegmentsLater renames the files of segments for later deletion.
+func (r *logLoad) deleteSegmentsLater(segments segment.List) error {
+	for _, s := range segments {
+		if err := r.files.CloseSegmentLocked(s); err != nil {
+			return err
+		}
+		for _, suffix := range segment.Suffixes {
+			if err := r.disk.DeleteLater(s.Path(r.dir, suffix), r.files.Config().FileDeleteDelay); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -25,7 +25,7 @@ func (r *logLoad) readEpochs() error {
 		c, r.noEpochs = &checkpoint.EpochCache{}, true
 	}
 	if c.WasBlank() && (r.exit != Clean || r.needsEpochFile()) {
-		r.noEpochs = true // a power cut can have emptied it, see LeaderEpochCache.Write
+		r.noEpochs = true // a power cut can have emptied it, see checkpoint.EpochCache.Write
 	}
 	if !c.WasVerified() {
 		r.foreignEpochs.SetEntries(c.Entries())
@@ -51,15 +51,16 @@ func (r *logLoad) needsEpochFile() bool {
 // rebuildEpochs takes the leader epochs from the headers of the batches. The log's segments and end offset must be set.
 func (r *logLoad) rebuildEpochs() error {
 	r.epochs, r.tidied = checkpoint.NewEpochCacheForRebuild(), true
+	assign := func(h *segment.Header) { r.epochs.AssignRecovered(r.journaledEpochOr(h, h.Epoch), h.BaseOffset) }
 	for _, s := range r.segments {
 		next := s.BaseOffset
 		err := r.files.ScanSegment(s, 0, func(scan *segment.Scanner) error {
-			r.epochs.AssignRecovered(r.knownEpochOf(&scan.Header), scan.Header.BaseOffset)
+			assign(&scan.Header)
 			next = scan.Header.LastOffset + 1
 			return nil
 		})
 		if segment.IsCorruptBatch(err) { // later epochs may begin behind the damage
-			err = r.files.VerifySegmentLocked(s, next, func(h *segment.Header) { r.epochs.AssignRecovered(r.knownEpochOf(h), h.BaseOffset) })
+			err = r.files.VerifySegmentLocked(s, next, assign)
 		}
 		if err != nil {
 			return err
@@ -78,22 +79,16 @@ func (r *logLoad) addEpochsOfHoles() {
 	}
 }
 
-// knownEpochOf returns the leader epoch of a batch. The journal overrules the header, because only its epochs are covered by a checksum.
-func (r *logLoad) knownEpochOf(h *segment.Header) int32 {
-	if epoch, ok := r.journaledEpochOf(h); ok {
-		return epoch
-	}
-	return h.Epoch
-}
-
-func (r *logLoad) journaledEpochOf(h *segment.Header) (epoch int32, ok bool) {
+// journaledEpochOr returns the leader epoch that the journal has for a batch, or else the given one. The journal overrules the header, whose
+// epoch no checksum covers.
+func (r *logLoad) journaledEpochOr(h *segment.Header, otherwise int32) int32 {
 	if epoch, ok := r.journaledEpochs[h.BaseOffset]; ok {
-		return epoch, true
+		return epoch
 	}
 	for _, note := range r.syncNotes {
 		if h.Epoch >= 0 && note.Epoch.StartOffset <= h.BaseOffset && h.BaseOffset < note.Offset {
-			return note.Epoch.Epoch, true
+			return note.Epoch.Epoch
 		}
 	}
-	return 0, false
+	return otherwise
 }

@@ -1,14 +1,13 @@
 package recovery
 
 import (
-	"os"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
-// This file answers which segments a log should have. The evidence is the checkpoint's entries, which package segment describes in gaps.go,
+// This file answers which segments a log should have. The evidence is the checkpoint's entries, which package segment describes with its rules for gaps,
 // and the indexes that have outlasted their segments.
 
 // kindOfGap describes the gap between the offset end, at which segment s ends, and the next segment, which begins at next.
@@ -31,7 +30,7 @@ func (r *logLoad) kindOfGap(s *segment.Segment, end, next int64) findingKind {
 	return allowedGap
 }
 
-// gapsAllowedBelow returns the offset up to which a segment may begin after a gap. See gaps.go and dense.go.
+// gapsAllowedBelow returns the offset up to which a segment may begin after a gap.
 func (r *logLoad) gapsAllowedBelow() int64 {
 	return max(r.GapsBelow, min(r.RecoveryPoint, r.DenseFrom))
 }
@@ -95,6 +94,7 @@ func (r *logLoad) findLostSegments() error {
 	return nil
 }
 
+// findLostListedSegments is the part of findLostSegments that goes by the inventory in the checkpoint.
 func (r *logLoad) findLostListedSegments() {
 	if len(r.Inventory) == 0 || len(r.segments) == 0 {
 		return
@@ -116,74 +116,34 @@ func (r *logLoad) findLostListedSegments() {
 	}
 }
 
-// replaceMissingFirstSegment gives a log whose oldest segments are missing an empty one in their place, so that their offsets become a
-// hole. Otherwise the log would begin later, and as the leader it would make its followers delete the last copies of those records.
-func (r *logLoad) replaceMissingFirstSegment() error {
-	start := max(r.LogStart, 0)
+// expectedStart returns the offset at which the first segment should begin. If isKnown is false, the log may have begun later.
+func (r *logLoad) expectedStart() (start int64, isKnown bool) {
+	start = max(r.LogStart, 0)
 	// The leader epochs begin where the log began. A young log may have them only in its progress note.
 	entries := r.epochs.Entries()
-	knowsStart := len(entries) > 0 && r.epochs.WasVerified()
+	isKnown = len(entries) > 0 && r.epochs.WasVerified()
 	if len(entries) == 0 && r.note != nil {
-		entries, knowsStart = r.note.Epochs, len(r.note.Epochs) > 0
+		entries, isKnown = r.note.Epochs, len(r.note.Epochs) > 0
 	}
-	if knowsStart {
-		start = max(start, entries[0].StartOffset)
+	if isKnown {
+		return max(start, entries[0].StartOffset), true
+	}
+	if len(entries) > 0 || len(r.segments) == 0 {
+		return start, false
 	}
 	// After a crash it may have neither. Retention and a full truncation write the file of epochs, so a log without that file has deleted
 	// nothing yet. Segments that were copied by hand lack the file too, but they come without a topic id, or after a clean shutdown.
-	if len(entries) == 0 && len(r.segments) > 0 {
-		first := r.segments[0].BaseOffset
-		wasNeverFlushed := r.exit != Clean && !r.hasEpochs && r.RecoveryPoint < first && !r.files.ProbableTopicID().IsZero()
-		knowsStart = wasNeverFlushed || (len(r.journaled) > 0 && r.journaled[0].Offset < first)
+	first := r.segments[0].BaseOffset
+	wasNeverFlushed := r.exit != Clean && !r.hasEpochs && r.RecoveryPoint < first && !r.files.ProbableTopicID().IsZero()
+	return start, wasNeverFlushed || (len(r.journaled) > 0 && r.journaled[0].Offset < first)
+}
+
+// mayRetentionHavePassed reports whether retention may have deleted the segments from the expected start on. After a crash, the epochs may
+// lag behind retention. A file that retention has renamed shows that.
+func (r *logLoad) mayRetentionHavePassed(start int64) bool {
+	if len(r.deletedLogs) == 0 || len(r.segments) == 0 {
+		return false
 	}
-	// After a crash, the epochs may lag behind retention. A file that retention has renamed shows that. It stays until the start has
-	// written the epochs, because another crash may come first.
-	mayBeRetention := false
-	if len(r.deletedLogs) > 0 {
-		base, _, _ := segment.ParseFileName(r.deletedLogs[0])
-		mayBeRetention = len(r.segments) > 0 && max(base, start) < r.segments[0].BaseOffset && !r.isMissingSegmentLost(base, true)
-		if mayBeRetention {
-			r.disk.Dir.ScheduleDeletion(r.disk, r.deletedLogs[0], 0)
-		} else if err := r.removeLeftover(r.deletedLogs[0]); err != nil {
-			return err
-		}
-	}
-	if len(r.segments) == 0 {
-		if r.isFirstSegmentInJournal() {
-			start = 0
-		} else if r.expectedEnd(&segment.Segment{BaseOffset: start}, 0) <= start {
-			return nil
-		}
-		s, err := r.createFirstSegment(start)
-		r.segments = segment.List{s}
-		return err
-	}
-	first := r.segments[0]
-	if !r.keepsEnd || !knowsStart || start >= first.BaseOffset {
-		return nil
-	}
-	if mayBeRetention {
-		if !r.hasOrphanIn(0, first.BaseOffset) {
-			return nil
-		}
-		start = max(start, slices.Min(r.orphans))
-	}
-	s := segment.New(start, r.files.NowMs())
-	if err := r.addLoss(s, start, first.BaseOffset, nil); err != nil {
-		return err
-	}
-	f, err := r.files.FS.OpenFile(s.Path(r.dir, segment.LogSuffix), os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
-		return err
-	}
-	if err := f.Close(); err != nil {
-		return err
-	}
-	r.segments, r.recovered = slices.Insert(r.segments, 0, s), true
-	// Retention goes by the time of an empty file, and must not wait for this one longer than for the next segment.
-	info, err := r.files.FS.Stat(first.Path(r.dir, segment.LogSuffix))
-	if err != nil {
-		return err
-	}
-	return r.files.FS.SetModTime(s.Path(r.dir, segment.LogSuffix), info.ModTime())
+	base, _, _ := segment.ParseFileName(r.deletedLogs[0])
+	return max(base, start) < r.segments[0].BaseOffset && !r.isMissingSegmentLost(base, true)
 }

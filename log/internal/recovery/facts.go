@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -9,7 +10,10 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/journal"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -225,4 +229,65 @@ func (r *DirFacts) readCheckpoint(c *checkpoint.File) datadir.StoredOffsets {
 		r.dir.Logger.Warn("checkpoint file cannot be read and is ignored", "dir", r.dir.Path, "err", err)
 	}
 	return datadir.StoredOffsets{Offsets: offsets, IsOurs: isOurs}
+}
+
+// listFiles finds the segments, their indexes and the snapshots among the entries of the log's directory. It changes no file.
+func (r *logLoad) listFiles(entries []fs.DirEntry) error {
+	now := r.files.NowMs()
+	var indexes []string
+	for _, f := range entries {
+		r.hasEpochs = r.hasEpochs || f.Name() == checkpoint.LeaderEpochsName
+		base, suffix, ok := segment.ParseFileName(f.Name())
+		if !ok {
+			continue
+		}
+		if f.IsDir() && slices.Contains(segment.Suffixes, suffix) {
+			return fmt.Errorf("%s is a directory", r.path(f.Name()))
+		}
+		if f.Type()&fs.ModeSymlink != 0 {
+			if _, err := r.files.FS.Stat(r.path(f.Name())); err != nil {
+				return err
+			}
+		}
+		switch suffix {
+		case segment.LogSuffix:
+			info, err := r.files.FS.Stat(r.path(f.Name()))
+			if err != nil {
+				return err
+			}
+			s := r.files.EmptySegment(base, now)
+			s.Size.Store(info.Size())
+			r.segments = append(r.segments, s)
+		case segment.IndexSuffix, segment.TimeIndexSuffix, segment.TxnIndexSuffix:
+			indexes = append(indexes, f.Name())
+		case damagedTxnIndexSuffix:
+			r.damagedTxnIndexes = append(r.damagedTxnIndexes, base)
+		case segment.CutSuffix:
+			if info, err := f.Info(); err == nil {
+				r.files.AddCutFile(base, info.ModTime())
+			}
+		case producer.SnapshotSuffix:
+			if !f.IsDir() {
+				r.snapshots = append(r.snapshots, base)
+			}
+		}
+	}
+	slices.SortFunc(r.segments, func(a, b *segment.Segment) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) })
+
+	r.indexed = make(map[int64]bool)
+	for _, name := range indexes {
+		base, suffix, _ := segment.ParseFileName(name)
+		switch i := r.segments.Floor(base); {
+		case i < 0 || r.segments[i].BaseOffset != base:
+			r.strayIndexes = append(r.strayIndexes, name)
+			if suffix == segment.IndexSuffix && r.isMissingSegmentLost(base, base >= r.RecoveryPoint || r.compacted) {
+				r.orphans = append(r.orphans, base)
+			}
+		case suffix == segment.IndexSuffix:
+			r.indexed[base] = true
+		case suffix == segment.TxnIndexSuffix:
+			r.segments[i].TxnIndex.Store(index.OpenTxn(r.files.FS, r.path(name)))
+		}
+	}
+	return nil
 }

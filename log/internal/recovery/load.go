@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"io/fs"
 	"math"
@@ -12,15 +11,13 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/durable"
-	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/journal"
-	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/replay"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-// logLoad is the start of one log.
+// logLoad is the start of one log. Its embedded facts change while it learns more.
 type logLoad struct {
 	files     *segment.Set
 	producers *replay.Producers
@@ -32,6 +29,7 @@ type logLoad struct {
 	segments          segment.List
 	indexed           map[int64]bool // segments that have an offset index
 	orphans           []int64        // the base offsets of segments that are known to be lost
+	strayIndexes      []string       // the names of the index files that have no .log file
 	snapshots         []int64
 	hasEpochs         bool
 	damagedTxnIndexes []int64 // the base offsets of the files that end in damagedTxnIndexSuffix
@@ -63,11 +61,11 @@ type Result struct {
 	Exit        Exit // the load may have found a failed write of which the facts knew nothing
 }
 
-// Load reads the directory of a log, repairs what a crash or an interrupted compaction has left, and makes the log ready. After an error, the
+// Load reads the directory of a log, cleans up what a crash or an interrupted compaction has left, and makes the log ready. After an error, the
 // log has no open file.
 //
 // It syncs only where the order of two changes matters, and the caller flushes the log before the first append. Until then the checkpoints,
-// the notes and the journal stay as they were, so after another crash the next start repeats the same repair.
+// the notes and the journal stay as they were, so after another crash the next start does the same again.
 func Load(disk *durable.State, facts Facts) (Result, error) {
 	r := &logLoad{files: disk.Files, producers: disk.Producers, disk: disk, dir: disk.Files.Dir(), Facts: facts}
 	err := r.run()
@@ -77,12 +75,14 @@ func Load(disk *durable.State, facts Facts) (Result, error) {
 	return Result{IsRecovered: r.recovered, NeedsFlush: r.exit != Clean || r.recovered || r.tidied, Exit: r.exit}, err
 }
 
-// judge decides about a finding at an offset of the log.
+// judge gets the verdict for a finding at an offset of the log.
 func (r *logLoad) judge(kind findingKind, offset int64) verdict {
 	knowsSyncs := r.HasRecoveryPoint && !r.journalMayLackRecords
 	isUnsynced := knowsSyncs && offset >= r.syncedEnd() && r.files.DamageErrorIn(offset, offset+1) == nil
 	return decide(r.exit, finding{kind: kind, isUnsynced: isUnsynced})
 }
+
+func (r *logLoad) path(name string) string { return filepath.Join(r.dir, name) }
 
 func (r *logLoad) run() error {
 	if err := r.files.LoadTopicID(r.TopicID); err != nil {
@@ -107,6 +107,9 @@ func (r *logLoad) run() error {
 	if err == nil {
 		err = r.listFiles(files)
 	}
+	if err == nil {
+		err = r.removeStrayFiles()
+	}
 	if err != nil {
 		return err
 	}
@@ -123,94 +126,6 @@ func (r *logLoad) run() error {
 	return r.setOffsetsAndProducers(end)
 }
 
-// removeLeftover removes a file that is no longer needed. An error that concerns only this file is logged and ignored.
-func (r *logLoad) removeLeftover(name string) error {
-	r.tidied = true
-	path := filepath.Join(r.dir, name)
-	err := vfs.RemoveIfExists(r.files.FS, path)
-	if err != nil && vfs.IsSingleFileError(err) {
-		r.files.Logger.Warn("a file that is no longer needed cannot be removed", "path", path, "err", err)
-		return nil
-	}
-	return err
-}
-
-// listFiles finds the segments and snapshots, and removes indexes without a segment.
-func (r *logLoad) listFiles(entries []fs.DirEntry) error {
-	now := r.files.NowMs()
-	r.indexed = make(map[int64]bool)
-	bySegment := make(map[int64]*segment.Segment)
-	for _, f := range entries {
-		if f.Name() == checkpoint.LeaderEpochsName {
-			r.hasEpochs = true
-		}
-		base, suffix, ok := segment.ParseFileName(f.Name())
-		if !ok {
-			continue
-		}
-		switch suffix {
-		case segment.LogSuffix, segment.IndexSuffix, segment.TimeIndexSuffix, segment.TxnIndexSuffix:
-			if f.IsDir() {
-				return fmt.Errorf("%s is a directory", filepath.Join(r.dir, f.Name()))
-			}
-		}
-		if f.Type()&fs.ModeSymlink != 0 {
-			if _, err := r.files.FS.Stat(filepath.Join(r.dir, f.Name())); err != nil {
-				return err
-			}
-		}
-		switch suffix {
-		case segment.LogSuffix:
-			info, err := r.files.FS.Stat(filepath.Join(r.dir, f.Name()))
-			if err != nil {
-				return err
-			}
-			s := r.files.EmptySegment(base, now)
-			s.Size.Store(info.Size())
-			r.segments = append(r.segments, s)
-			bySegment[base] = s
-		case damagedTxnIndexSuffix:
-			r.damagedTxnIndexes = append(r.damagedTxnIndexes, base)
-		case segment.CutSuffix:
-			r.rememberCutFile(f, base)
-		case producer.SnapshotSuffix:
-			if !f.IsDir() {
-				r.snapshots = append(r.snapshots, base)
-			}
-		}
-	}
-	for _, f := range entries {
-		base, suffix, ok := segment.ParseFileName(f.Name())
-		if !ok || (suffix != segment.IndexSuffix && suffix != segment.TimeIndexSuffix && suffix != segment.TxnIndexSuffix) {
-			continue
-		}
-		s := bySegment[base]
-		if s == nil {
-			if suffix == segment.IndexSuffix && r.isMissingSegmentLost(base, base >= r.RecoveryPoint || r.compacted) {
-				r.orphans = append(r.orphans, base)
-			}
-			r.files.Logger.Warn("found an orphaned index file, with no log file, removing it", "partition", r.files.Partition, "file", f.Name())
-			if err := r.removeLeftover(f.Name()); err != nil {
-				return err
-			}
-			continue
-		}
-		switch suffix {
-		case segment.IndexSuffix:
-			r.indexed[base] = true
-		case segment.TxnIndexSuffix:
-			s.TxnIndex.Store(index.OpenTxn(r.files.FS, s.Path(r.dir, segment.TxnIndexSuffix)))
-		}
-	}
-	for _, name := range r.deletedLogs[min(1, len(r.deletedLogs)):] { // replaceMissingFirstSegment removes the oldest
-		if err := r.removeLeftover(name); err != nil {
-			return err
-		}
-	}
-	slices.SortFunc(r.segments, func(a, b *segment.Segment) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) })
-	return nil
-}
-
 // setOffsetsAndProducers sets the log's offsets, and loads the producers' state if there is any.
 func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	if len(r.segments) > 0 && end < r.LogStart {
@@ -224,13 +139,12 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	}
 	if len(r.segments) == 0 {
 		end = max(r.LogStart, 0)
-		s, err := r.createFirstSegment(end)
-		if err != nil {
+		if err := r.createFirstSegment(end); err != nil {
 			return err
 		}
-		r.segments, r.recovered = segment.List{s}, r.recovered || end > 0
+		r.recovered = r.recovered || end > 0
 	}
-	// A crash can interrupt a truncation, or a start that has found damage in a tail that is gone now.
+	// A crash can interrupt a truncation, or a start that has listed damage in a tail that is gone now.
 	if err := r.files.ClearDamage(end, math.MaxInt64); err != nil {
 		return err
 	}
@@ -276,14 +190,14 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 
 // rewriteAfterFailedSync writes the log's small files again after a failed sync. Their bytes may be in the page cache only,
 // and no later sync would write them. The journal finds a log by the topic id in partition.metadata. The modification time is
-// kept, because it shows which of two logs is newer (see duplicateLogs).
+// kept, because it shows which log is newer if a partition has two.
 func (r *logLoad) rewriteAfterFailedSync() error {
 	if r.exit != FailedSync {
 		return nil
 	}
 	fsys := r.files.FS
 	for _, name := range []string{checkpoint.PartitionMetadataName, checkpoint.LeaderEpochsName} {
-		path := filepath.Join(r.dir, name)
+		path := r.path(name)
 		f, err := fsys.OpenFile(path, os.O_RDWR, 0)
 		if vfs.IsNotExist(err) {
 			continue
@@ -305,13 +219,4 @@ func (r *logLoad) rewriteAfterFailedSync() error {
 		}
 	}
 	return nil
-}
-
-// createFirstSegment creates the first segment of an empty log that starts at base. The file name shows the next start where the
-// log begins, even after a power cut.
-func (r *logLoad) createFirstSegment(base int64) (*segment.Segment, error) {
-	if base == 0 {
-		return r.files.EmptySegment(0, r.files.NowMs()), nil
-	}
-	return r.files.NewSegmentLocked(base, r.files.NowMs())
 }

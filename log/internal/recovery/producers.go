@@ -3,7 +3,6 @@ package recovery
 import (
 	"errors"
 	"math"
-	"os"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
@@ -17,8 +16,8 @@ import (
 // noTxnsDoubted is the value of logLoad.txnsFrom if no transaction index can lack entries.
 const noTxnsDoubted = math.MaxInt64 - 1
 
-// damagedTxnIndexSuffix is the suffix that a damaged transaction index is renamed to. The renamed file is kept as a marker
-// until the rebuilt index is durable. If the broker crashes before that, the marker shows the next startup that the index
+// damagedTxnIndexSuffix is the suffix that a damaged transaction index is renamed to. The renamed file is kept as a mark
+// until the rebuilt index is durable. If the broker crashes before that, the mark shows the next startup that the index
 // may lack entries, even below the recovery point.
 const damagedTxnIndexSuffix = segment.TxnIndexSuffix + ".damaged"
 
@@ -52,15 +51,9 @@ func (r *logLoad) setAsideDamagedTxnIndexes() error {
 	return nil
 }
 
-// markDamagedIfIndexesMissing marks the transaction index of a segment as damaged if an operator or another program has deleted the
-// segment's index files. The missing offset index is the only sign of such a deletion, and recovery recreates that index
-// first. Without the mark, a startup after a crash during recovery would not know that the transaction index must be
-// rebuilt.
-func (r *logLoad) markDamagedIfIndexesMissing(s *segment.Segment) error {
-	if r.RecoveryPoint <= s.BaseOffset || r.indexed[s.BaseOffset] {
-		return nil
-	}
-	return r.markTxnIndexDamaged(s)
+// hasLostIndexes reports whether an operator or another program has deleted the index files of a segment.
+func (r *logLoad) hasLostIndexes(s *segment.Segment) bool {
+	return r.RecoveryPoint > s.BaseOffset && !r.indexed[s.BaseOffset]
 }
 
 // markDamagedIfMarkersRestored is called before batches from the offset from on are restored from the journal. If a power cut has taken
@@ -81,12 +74,8 @@ func isControlBatch(batch []byte) bool {
 }
 
 func (r *logLoad) markTxnIndexDamaged(s *segment.Segment) error {
-	f, err := r.files.FS.OpenFile(s.Path(r.dir, damagedTxnIndexSuffix), os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
-		return err
-	}
 	r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.BaseOffset)
-	return f.Close()
+	return r.createEmptyFile(s, damagedTxnIndexSuffix)
 }
 
 // removeDamageMarks removes the marks of damaged transaction indexes. It first flushes the rebuilt indexes, which may lie
@@ -99,7 +88,7 @@ func (r *logLoad) removeDamageMarks() error {
 		return r.disk.DeferFlushIfDiskFull(err)
 	}
 	for _, base := range r.damagedTxnIndexes {
-		if err := r.removeLeftover(segment.FileName(base, damagedTxnIndexSuffix)); err != nil {
+		if err := r.removeLeftovers(segment.FileName(base, damagedTxnIndexSuffix)); err != nil {
 			return err
 		}
 	}
@@ -113,7 +102,7 @@ func (r *logLoad) removeDamageMarks() error {
 func (r *logLoad) dropSuspectTxnEntries(s *segment.Segment, end int64, markers bool) error {
 	from := end
 	switch {
-	case r.RecoveryPoint > s.BaseOffset && !r.indexed[s.BaseOffset]: // the segment's index files were deleted from outside
+	case r.hasLostIndexes(s):
 		from = s.BaseOffset
 	case r.note == nil:
 		from = min(end, max(s.BaseOffset, r.RecoveryPoint))
@@ -149,8 +138,7 @@ func (r *logLoad) loadProducers(end int64) error {
 	r.doubtLostAborts()
 	if n := r.note; n != nil && n.NoProducers && r.txnsFrom == noTxnsDoubted && n.Base >= 0 &&
 		n.LogEndOffset <= end && n.LogEndOffset >= r.files.LocalStartOffset() && newest <= n.LogEndOffset {
-		// The log had no producers when its progress note (see datadir.Progress) was written, so only the batches after the note
-		// have to be replayed.
+		// The log had no producers when its progress note was written, so only the batches after the note have to be replayed.
 		if err := r.producers.Replay(p, r.segments, r.note.LogEndOffset, end); err != nil {
 			return err
 		}

@@ -2,6 +2,8 @@ package recovery
 
 import "github.com/barnabas-broker/barnabas/log/internal/segment"
 
+// This file answers how far a log had reached, and how much of that was synced.
+
 // syncedEnd returns the offset below which the log is known to have been synced.
 func (r *logLoad) syncedEnd() int64 { return max(r.RecoveryPoint, r.journalEnd) }
 
@@ -35,9 +37,13 @@ func (r *logLoad) takeJournal() {
 		return
 	}
 	r.journalEnd = found.SyncedEnd()
-	// if frames are lost together with the page cache, the log may lack acknowledged records of which nothing else knows. So it must not lead
+	// If frames are lost together with the page cache, the log may lack acknowledged records of which nothing else knows. So it must not lead
 	// while another replica may be complete. The stored high watermark is seconds old, but makes damage of the lost records below it.
 	if r.journalMayLackRecords && r.exit.mayLackWrites() {
 		r.journalEnd, r.files.WasShort, r.files.IsEndUnknown = max(r.journalEnd, r.HighWatermark), true, true
+	}
+	// The journal finds a log by its topic id. Without one, the log may lack acknowledged records that only the journal has.
+	if r.files.LostTopicID != nil && r.files.LostTopicID.IsZero() && len(r.journal) > 0 {
+		r.journalEnd, r.files.WasShort = r.HighWatermark, true
 	}
 }

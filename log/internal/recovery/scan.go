@@ -18,23 +18,21 @@ import (
 // batch. Where the intact batches stop, it does the first of these that applies:
 //
 //  1. If the journal has the next batches, it writes them there.
-//  2. If an intact batch follows, and no power cut explains the bytes before it, it notes them as damage and goes on behind them.
+//  2. If an intact batch follows, and no power cut explains the bytes before it, it lists them as damage and goes on behind them.
 //  3. It ends. [logLoad.settleSegmentEnd] decides what becomes of the rest.
 //
 // The scan begins at the last offset index entry below the recovery point, and takes the largest timestamp before it from
 // the time index. So on the disk, too, the time index must cover every such entry: it is synced before the offset index gets
 // one, and emptied only after the offset index.
 type segmentRecovery struct {
-	load    *logLoad
-	files   *segment.Set
+	*logLoad
 	segment *segment.Segment
-	dir     string
 
-	// Batches below either of these two bounds are known to be complete, so their checksums are not verified again.
-	trustedOffset int64 // the recovery point
-	trustedPos    int64 // file position from the progress note
+	// trustedPos is a file position from the progress note. The batches below it, and those below the recovery point, are known to be complete.
+	// They are called trusted, and their checksums are not verified again.
+	trustedPos int64
 
-	// knownEnd and knownSize come from the clean shutdown or from the progress note (see [datadir.Progress]): the log end offset
+	// knownEnd and knownSize come from the clean shutdown or from the progress note: the log end offset
 	// was knownEnd when the segment had knownSize bytes. knownSize is 0 if nothing is known.
 	knownEnd, knownSize int64
 	// noteEpochs are the leader epochs of the progress note. They are right for the batches below trustedPos.
@@ -51,7 +49,7 @@ type segmentRecovery struct {
 	markers        bool // the scanned batches include transaction markers
 	timesMayLack   bool // the time index may have lost entries for the batches before the scan
 	timesDoubted   bool // the time index contradicts the batches
-	indexedTrusted bool // the scan has added an offset index entry below trustedOffset
+	indexedTrusted bool // the scan has added an offset index entry below the recovery point
 
 	// A sync has failed, so the content of the page cache may not be on the disk, and the kernel may never write it. If
 	// rewrite is set, valid batches are therefore written again.
@@ -60,7 +58,7 @@ type segmentRecovery struct {
 	buf []byte // a whole batch
 }
 
-func (r *segmentRecovery) run(epochs *checkpoint.EpochCache) error {
+func (r *segmentRecovery) run() error {
 	s := r.segment
 	o, err := r.files.Acquire(s, true)
 	if err != nil {
@@ -96,11 +94,11 @@ func (r *segmentRecovery) run(epochs *checkpoint.EpochCache) error {
 			return err
 		}
 	}
-	err = r.scan(o, x, epochs, from)
+	err = r.scan(o, x, from)
 	if err != nil && from > 0 && errors.Is(err, errUnsoundIndex) {
 		// The index and the batch that it points to disagree. Discard the indexes and scan the whole segment.
 		if err = r.discardIndexes(x); err == nil {
-			err = r.scan(o, x, epochs, 0)
+			err = r.scan(o, x, 0)
 		}
 	}
 	if err != nil {
@@ -132,7 +130,7 @@ func (r *segmentRecovery) run(epochs *checkpoint.EpochCache) error {
 func (r *segmentRecovery) keepValidIndexEntries() (*segment.Indexes, error) {
 	fsys, s := r.files.FS, r.segment
 	trusted := func(e index.Entry) bool {
-		return e.Value > 0 && (int64(e.Value) < r.trustedPos || s.BaseOffset+e.Key < r.trustedOffset) && int64(e.Value) < s.Size.Load()
+		return e.Value > 0 && (int64(e.Value) < r.trustedPos || s.BaseOffset+e.Key < r.RecoveryPoint) && int64(e.Value) < s.Size.Load()
 	}
 	offsets, _, err := index.ValidPrefix(fsys, s.Path(r.dir, segment.IndexSuffix), index.OffsetEntrySize, trusted)
 	if err != nil {
@@ -142,7 +140,8 @@ func (r *segmentRecovery) keepValidIndexEntries() (*segment.Indexes, error) {
 	if n := len(offsets); n > 0 {
 		last = offsets[n-1].Key
 	}
-	times, hasMore, err := index.ValidPrefix(fsys, s.Path(r.dir, segment.TimeIndexSuffix), index.TimeEntrySize, func(e index.Entry) bool { return int64(e.Value) <= last })
+	isCovered := func(e index.Entry) bool { return int64(e.Value) <= last }
+	times, hasMore, err := index.ValidPrefix(fsys, s.Path(r.dir, segment.TimeIndexSuffix), index.TimeEntrySize, isCovered)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +188,7 @@ var errUnsoundIndex = errors.New("index entry points to no batch")
 var errOverlap = errors.New("the batch has offsets of the next segment")
 
 // scan reads batches from the file position from on, and sets the results.
-func (r *segmentRecovery) scan(o *segment.Handle, x *segment.Indexes, epochs *checkpoint.EpochCache, from int64) error {
+func (r *segmentRecovery) scan(o *segment.Handle, x *segment.Indexes, from int64) error {
 	s := r.segment
 	scan := segment.PooledLongScanner()
 	defer scan.Release()
@@ -223,7 +222,7 @@ func (r *segmentRecovery) scan(o *segment.Handle, x *segment.Indexes, epochs *ch
 			return err
 		case (isCorrupt || !ok) && triedJournalAt < r.end:
 			triedJournalAt = r.end
-			if err := r.load.restoreFromJournal(o, r.end, r.next, r.limit); err != nil {
+			if err := r.restoreFromJournal(o, r.end, r.next, r.limit); err != nil {
 				return err
 			}
 			scan.Reset(o.File.Raw, o.Path, r.end, s.Size.Load())
@@ -242,7 +241,7 @@ func (r *segmentRecovery) scan(o *segment.Handle, x *segment.Indexes, epochs *ch
 			return err
 		}
 		if r.badBytes != nil {
-			if err := r.load.addHole(s, r.next, h.BaseOffset, r.badBytes); err != nil {
+			if err := r.addHole(s, r.next, h.BaseOffset, r.badBytes); err != nil {
 				return err
 			}
 		}
@@ -254,12 +253,12 @@ func (r *segmentRecovery) scan(o *segment.Handle, x *segment.Indexes, epochs *ch
 			x.Offsets.Append(index.Entry{Key: key - s.BaseOffset, Value: uint32(h.Pos)})
 			x.MaybeAppendTimeEntry(s)
 			lastIndexed = h.Pos
-			r.indexedTrusted = r.indexedTrusted || key < r.trustedOffset
+			r.indexedTrusted = r.indexedTrusted || key < r.RecoveryPoint
 		}
 		r.markers = r.markers || (h.Magic >= 2 && scan.Batch.IsControl())
 		// Below the recovery point the epoch file is complete. It overrules the header if it has a checksum.
-		if !epochs.WasVerified() || h.LastOffset >= r.trustedOffset {
-			epochs.AssignRecovered(r.epochOf(&h), h.BaseOffset)
+		if !r.epochs.WasVerified() || h.LastOffset >= r.RecoveryPoint {
+			r.epochs.AssignRecovered(r.epochOf(&h), h.BaseOffset)
 		}
 		r.end, r.next, r.badBytes = h.End(), h.LastOffset+1, nil
 	}
@@ -271,18 +270,18 @@ func (r *segmentRecovery) findResumption(o *segment.Handle, scan *segment.Scanne
 	size := r.segment.Size.Load()
 	// If the last write is incomplete, nothing follows it. A search could still find a batch, because the value of a record can be one.
 	h, hasHeader := scan.HeaderAhead(pos)
-	isInterruptedWrite := hasHeader && h.End() > size && r.load.HasRecoveryPoint && r.next >= r.load.syncedEnd() && pos >= r.trustedPos
-	if isInterruptedWrite || r.load.judge(badBatch, r.next) == torn {
+	isInterruptedWrite := hasHeader && h.End() > size && r.HasRecoveryPoint && r.next >= r.syncedEnd() && pos >= r.trustedPos
+	if isInterruptedWrite || r.judge(badBatch, r.next) == torn {
 		return size, nil
 	}
 	intact, err := r.files.FindIntactBatch(r.segment, pos, r.next, r.limit)
 	if err != nil || intact.Pos == size {
 		return size, err
 	}
-	return r.load.restoreBefore(o, pos, intact.Pos, r.next, intact.BaseOffset)
+	return r.restoreBefore(o, pos, intact.Pos, r.next, intact.BaseOffset)
 }
 
-// scanTimestampsBefore notes the timestamps of the batches between the last time index entry and pos.
+// scanTimestampsBefore raises the segment's largest timestamp to that of the batches between the last time index entry and pos.
 func (r *segmentRecovery) scanTimestampsBefore(pos int64) error {
 	return r.files.ScanSegment(r.segment, r.segment.MaxTimestampOffset, func(scan *segment.Scanner) error {
 		if scan.Header.Pos >= pos {
@@ -305,16 +304,12 @@ func (r *segmentRecovery) raiseTimestamp(scan *segment.Scanner) error {
 	return err
 }
 
-// epochOf returns the leader epoch of a batch. The journal and the progress note overrule the header, because only their epochs are
-// covered by a checksum.
+// epochOf returns the leader epoch of a batch. The progress note overrules the header as the journal does.
 func (r *segmentRecovery) epochOf(h *segment.Header) int32 {
-	if epoch, ok := r.load.journaledEpochOf(h); ok {
-		return epoch
+	if epoch := r.noteEpochs.EpochForOffset(h.BaseOffset); epoch >= 0 && h.Epoch >= 0 && h.End() <= r.trustedPos {
+		return r.journaledEpochOr(h, epoch)
 	}
-	if noted := r.noteEpochs.EpochForOffset(h.BaseOffset); noted >= 0 && h.Epoch >= 0 && h.End() <= r.trustedPos {
-		return noted
-	}
-	return h.Epoch
+	return r.journaledEpochOr(h, h.Epoch)
 }
 
 // checkBatch returns a [segment.CorruptBatchError] if a batch is damaged or its offsets are impossible. next is the offset after the
@@ -335,7 +330,7 @@ func (r *segmentRecovery) checkBatch(o *segment.Handle, scan *segment.Scanner, n
 	if err := r.checkAgainstJournal(scan, next); err != nil {
 		return err
 	}
-	trusted := h.End() <= r.trustedPos || h.LastOffset < r.trustedOffset
+	trusted := h.End() <= r.trustedPos || h.LastOffset < r.RecoveryPoint
 	if !trusted {
 		scan.Whole = true // all following batches need their checksum verified too
 		b, err := r.verifyChecksum(scan)
@@ -359,7 +354,7 @@ func (r *segmentRecovery) checkBatch(o *segment.Handle, scan *segment.Scanner, n
 // base offset is then damaged. If no intact batch follows, nothing else shows that, and its records would take the offsets of others.
 func (r *segmentRecovery) checkAgainstJournal(scan *segment.Scanner, next int64) error {
 	h := &scan.Header
-	if _, isJournaled := r.load.journaledEpochs[next]; !isJournaled || h.BaseOffset == next || r.badBytes != nil || !r.load.mayRestoreAt(next) {
+	if _, isJournaled := r.journaledEpochs[next]; !isJournaled || h.BaseOffset == next || r.badBytes != nil || !r.mayRestoreAt(next) {
 		return nil
 	}
 	b, err := scan.BatchBytes(&r.buf)
@@ -367,7 +362,7 @@ func (r *segmentRecovery) checkAgainstJournal(scan *segment.Scanner, next int64)
 		return err
 	}
 	const baseOffsetSize = 8
-	lost := journal.FindLostBatches(r.load.journaled, next, r.limit)
+	lost := journal.FindLostBatches(r.journaled, next, r.limit)
 	if len(lost.Batches) > 0 && bytes.Equal(lost.Batches[0][baseOffsetSize:], b[baseOffsetSize:]) {
 		return segment.OffsetConflictError(scan.Path, h, "the journal has it at", next)
 	}
@@ -392,8 +387,8 @@ func (r *segmentRecovery) checkAgainstNextBatch(scan *segment.Scanner, next int6
 	}
 	if h.End() == scan.End {
 		// A sync always ends with a batch, so it cannot have ended in a gap. In an older segment, compaction may have removed that batch.
-		synced, isLast := r.load.syncedEnd(), r.segment == r.load.segments.Active()
-		if isLast && r.badBytes == nil && h.Magic >= 2 && r.load.GapsBelow >= 0 && next < synced && synced <= h.LastOffset && next < h.BaseOffset {
+		synced, isLast := r.syncedEnd(), r.segment == r.segments.Active()
+		if isLast && r.badBytes == nil && h.Magic >= 2 && r.GapsBelow >= 0 && next < synced && synced <= h.LastOffset && next < h.BaseOffset {
 			return false, segment.OffsetConflictError(scan.Path, h, "the log was synced up to", synced)
 		}
 		return false, nil

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"errors"
 	"fmt"
 	"math"
 
@@ -8,13 +9,9 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-// recoverSegments checks and repairs the segments that may be damaged, and returns the log end offset.
+// recoverSegments scans the segments that cannot be trusted, settles their ends, and returns the log end offset.
 func (r *logLoad) recoverSegments() (int64, error) {
 	r.takeJournal()
-	// The journal finds a log by its topic id. Without one, the log may lack acknowledged records that only the journal has.
-	if r.files.LostTopicID != nil && r.files.LostTopicID.IsZero() && r.keepsEnd && len(r.journal) > 0 {
-		r.journalEnd, r.files.WasShort = r.HighWatermark, true
-	}
 	if err := r.replaceMissingFirstSegment(); err != nil {
 		return 0, err
 	}
@@ -74,12 +71,10 @@ func (r *logLoad) recoverSegments() (int64, error) {
 func (r *logLoad) endAfterCleanStop(s *segment.Segment) (end int64, sound bool, err error) {
 	end, err = r.files.EndOfSegment(s)
 	switch {
-	case segment.IsCorruptBatch(err):
+	case segment.IsCorruptBatch(err), err == nil && end < r.expectedEnd(s, s.Size.Load()):
 		return 0, false, nil
 	case err != nil:
 		return 0, false, err
-	case end < r.expectedEnd(s, s.Size.Load()):
-		return 0, false, nil
 	}
 	// A recovery point that another program has written, or that is missing, may be below the end.
 	return end, end == r.RecoveryPoint || s.Size.Load() == 0 || (end > r.RecoveryPoint && r.GapsBelow < 0 && s.CanHoldOffset(end-1)), nil
@@ -104,7 +99,7 @@ func (r *logLoad) mustRecover(i int) bool {
 	return !r.canSkipRecovery(s, r.segments[i+1].BaseOffset)
 }
 
-// canSkipRecovery reports whether a rolled segment can skip recovery. It can if the log's progress note (see [datadir.Progress]) was
+// canSkipRecovery reports whether a rolled segment can skip recovery. It can if the log's progress note was
 // written after the roll, and the segment still ends at the base offset of the following segment, given as next.
 func (r *logLoad) canSkipRecovery(s *segment.Segment, next int64) bool {
 	if r.note == nil || s.BaseOffset >= r.note.Base {
@@ -136,12 +131,17 @@ func (r *logLoad) hadWritebackFailure(s *segment.Segment) bool {
 	return r.exit == FailedSync
 }
 
+// recoverSegment scans a segment. limit is described at [segmentRecovery].
 func (r *logLoad) recoverSegment(s *segment.Segment, limit int64) (*segmentRecovery, error) {
 	r.recovered = true
-	if err := r.markDamagedIfIndexesMissing(s); err != nil {
-		return nil, err
+	// The scan recreates the offset index, whose absence is the only sign that the transaction index may be gone too. Without the mark, a
+	// start after a crash during this one would not know that the transaction index must be rebuilt.
+	if r.hasLostIndexes(s) {
+		if err := r.markTxnIndexDamaged(s); err != nil {
+			return nil, err
+		}
 	}
-	rec := &segmentRecovery{load: r, files: r.files, segment: s, dir: r.dir, trustedOffset: r.RecoveryPoint, limit: limit, rewrite: r.hadWritebackFailure(s)}
+	rec := &segmentRecovery{logLoad: r, segment: s, limit: limit, rewrite: r.hadWritebackFailure(s)}
 	switch {
 	case r.note == nil:
 	case s.BaseOffset < r.note.Base:
@@ -159,20 +159,17 @@ func (r *logLoad) recoverSegment(s *segment.Segment, limit int64) (*segmentRecov
 			rec.knownEnd, rec.knownSize = r.note.LogEndOffset, r.note.Size
 		}
 	}
-	return rec, rec.run(r.epochs)
+	return rec, rec.run()
 }
 
-// deleteSegmentsLater renames the files of segments for later deletion.
-func (r *logLoad) deleteSegmentsLater(segments segment.List) error {
-	for _, s := range segments {
-		if err := r.files.CloseSegmentLocked(s); err != nil {
-			return err
-		}
-		for _, suffix := range []string{segment.LogSuffix, segment.IndexSuffix, segment.TimeIndexSuffix, segment.TxnIndexSuffix} {
-			if err := r.disk.DeleteLater(s.Path(r.dir, suffix), r.files.Config().FileDeleteDelay); err != nil {
-				return err
-			}
-		}
+// describeEnd describes the place at which the scan of a segment has ended.
+func (r *logLoad) describeEnd(rec *segmentRecovery) segmentEnding {
+	isTruncated := errors.Is(rec.badBytes, errOverlap) && rec.next >= r.syncedEnd() // see segmentRecovery.limit
+	e := segmentEnding{next: rec.next, limit: rec.limit, isLast: rec.limit == math.MaxInt64, isBad: rec.badBytes != nil && !isTruncated}
+	if e.isLast {
+		e.limit = r.expectedEnd(rec.segment, rec.end)
+	} else {
+		e.gap = r.kindOfGap(rec.segment, e.next, e.limit)
 	}
-	return nil
+	return e
 }

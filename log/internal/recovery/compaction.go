@@ -4,15 +4,123 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
+
+// finishSwaps removes files that were to be deleted, and finishes or undoes an interrupted compaction: .cleaned files
+// were not complete and are removed, .swap files replace the segments that they cover. It reports whether there were
+// .swap files.
+func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
+	fsys := r.files.FS
+	var swaps, cleaned []string
+	minCleaned := int64(math.MaxInt64)
+	for _, f := range files {
+		name := f.Name()
+		base, _, numbered := segment.ParseFileName(name)
+		switch {
+		case f.IsDir():
+		case strings.HasSuffix(name, segment.LogSuffix+segment.DeletedSuffix):
+			r.deletedLogs = append(r.deletedLogs, name)
+		case strings.HasSuffix(name, segment.DeletedSuffix), strings.HasSuffix(name, ".tmp"):
+			err = r.removeLeftovers(name)
+		case strings.HasSuffix(name, segment.CleanedSuffix):
+			r.compacted = true
+			if numbered {
+				minCleaned = min(minCleaned, base)
+			}
+			cleaned = append(cleaned, name)
+		case strings.HasSuffix(name, segment.SwapSuffix) && numbered:
+			swaps = append(swaps, name)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	kept, err := r.undoSwaps(swaps, cleaned, minCleaned)
+	if err != nil || len(swaps) == 0 {
+		return false, err
+	}
+	r.recovered, r.compacted = true, true
+	low, high := int64(math.MaxInt64), int64(-1)
+	for _, name := range kept {
+		base, suffix, _ := segment.ParseFileName(name)
+		if suffix != segment.LogSuffix+segment.SwapSuffix {
+			continue
+		}
+		end, err := r.endOfSwap(name, base)
+		if err != nil {
+			return false, err
+		}
+		low, high = min(low, base), max(high, end)
+	}
+	for _, f := range files {
+		base, _, ok := segment.ParseFileName(f.Name())
+		if ok && base >= low && base < high && !strings.HasSuffix(f.Name(), segment.SwapSuffix) {
+			if err := vfs.RemoveIfExists(fsys, r.path(f.Name())); err != nil {
+				return false, err
+			}
+		}
+	}
+	for _, name := range kept {
+		r.files.Logger.Info("finishing an interrupted compaction", "partition", r.files.Partition, "file", name)
+		if err := fsys.Rename(r.path(name), r.path(strings.TrimSuffix(name, segment.SwapSuffix))); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// undoSwaps removes the incomplete .swap files, which are those with a base offset of minCleaned or higher, and returns the
+// other .swap files. It removes the .cleaned files last: if the broker crashes again, they are the only sign that a swap is
+// incomplete.
+func (r *logLoad) undoSwaps(swaps, cleaned []string, minCleaned int64) (kept []string, err error) {
+	for _, name := range swaps {
+		if base, _, _ := segment.ParseFileName(name); base < minCleaned {
+			kept = append(kept, name)
+		} else if err := vfs.RemoveIfExists(r.files.FS, r.path(name)); err != nil {
+			return nil, err
+		}
+	}
+	if len(kept) < len(swaps) {
+		if err := r.files.FS.SyncDir(r.dir); err != nil {
+			return nil, err
+		}
+	}
+	return kept, r.removeLeftovers(cleaned...)
+}
+
+// endOfSwap returns the offset after the last batch of a .log.swap file.
+func (r *logLoad) endOfSwap(name string, base int64) (int64, error) {
+	path := r.path(name)
+	f, err := r.files.FS.OpenFile(path, os.O_RDONLY, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close() //nolint:errcheck // read only
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	scan := segment.PooledScanner()
+	defer scan.Release()
+	scan.Reset(f, path, 0, info.Size())
+	_, err = scan.AdvanceToOffset(math.MaxInt64) // leaves the header of the last valid batch
+	if segment.IsCorruptBatch(err) {
+		err = nil
+	}
+	if scan.Header.Size == 0 {
+		return base, err
+	}
+	return scan.Header.LastOffset + 1, err
+}
 
 // The cleaner of Apache Kafka before 2.0 could write a segment with offsets that do not fit its indexes (KAFKA-6264). Such a
 // segment can be read, but compaction fails on it and recovery would truncate it. So it is split at startup:
@@ -117,7 +225,7 @@ func (r *logLoad) split(i int, pos, base int64) error {
 		if err := copyRangeToNewFile(fsys, path, temporary, pos, rest.Size.Load()); err != nil {
 			return err
 		}
-		if err := r.discardIndexes(s, base); err != nil {
+		if err := r.removeIndexes(s, base); err != nil {
 			return err
 		}
 		if err := fsys.Rename(temporary, rest.Path(r.dir, segment.LogSuffix)); err != nil {
@@ -138,12 +246,12 @@ func (r *logLoad) split(i int, pos, base int64) error {
 	return fsys.SyncDir(r.dir)
 }
 
-// discardIndexes durably removes the indexes of s. Before that it marks the transaction indexes of s and of the future
+// removeIndexes durably removes the indexes of s. Before that it marks the transaction indexes of s and of the future
 // segment at base as damaged, so that this start or a later one rebuilds them.
-func (r *logLoad) discardIndexes(s *segment.Segment, base int64) error {
+func (r *logLoad) removeIndexes(s *segment.Segment, base int64) error {
 	fsys := r.files.FS
 	for _, b := range []int64{s.BaseOffset, base} {
-		if err := vfs.WriteFile(fsys, filepath.Join(r.dir, segment.FileName(b, damagedTxnIndexSuffix)), nil, false); err != nil {
+		if err := vfs.WriteFile(fsys, r.path(segment.FileName(b, damagedTxnIndexSuffix)), nil, false); err != nil {
 			return err
 		}
 		r.damagedTxnIndexes = append(r.damagedTxnIndexes, b)
