@@ -12,7 +12,7 @@ export GOFLAGS := -trimpath -gcflags=all=-dwarf=false -ldflags=-s '-toolexec=env
 
 # Some tests measure latencies.
 .NOTPARALLEL:
-.PHONY: build run cluster test test-peers test-race test-long lint vulnerabilities tools generate bench \
+.PHONY: build run cluster test test-peers test-waiting test-race compile-race test-long lint vulnerabilities tools generate bench \
 	packages image release release-test wheel npm jar manifests clean help
 
 build: ## the one static binary, bin/barnabas
@@ -42,22 +42,25 @@ test: ## tier 1: needs only Go, and no root; skips unchanged packages, unless TE
 # The tests in ALONE measure latencies. Those of deploy mostly wait, so the chart's run beside them.
 ALONE := tests/faults/overload
 
-test-peers: tools test-race ## tier 2: with Java, Python, Kerberos, ZooKeeper, images; needs root or sudo
+test-peers: test-waiting test-race ## tier 2: with Java, Python, Kerberos, ZooKeeper, images; needs root or sudo
+	$(GO_TEST) $(TEST) -tags peers ./$(ALONE)
+
+# The part of tier 2 that often waits for other programs.
+test-waiting: tools bin/gotestsum
 	tests/tier.sh run peers $(addprefix :!,$(ALONE) $(RACE_FOLDERS) deploy) -- $(GO_TEST) $(TEST) -tags peers -timeout 1h
 	(cd deploy/helm && $(GO_TEST) $(TEST) -tags peers -timeout 30m ./...) & helm=$$!; \
 		cd deploy && $(GO_TEST) $(TEST) -tags peers -timeout 30m ./...; status=$$?; wait $$helm && exit $$status
-	$(GO_TEST) $(TEST) -tags peers ./$(ALONE)
 
 # hashicorp/raft 1.7.3 has a data race when the address of a peer changes: updateLastAppended reads the peer's id without the lock under which
 # startStopReplication replaces the peer. The old and the new id are equal, so it does no harm. The detector skips that package.
 # go-zookeeper/zk 1.0.4 has one after it has reconnected: sendSetWatches reads the last transaction id while recvLoop stores a newer one.
 # That could miss a change, but zkstore reads everything again after each lost connection.
-RACE := -race -gcflags=github.com/hashicorp/raft=-race=false -gcflags=github.com/go-zookeeper/zk=-race=false
+RACE := -race -tags peers,invariants -gcflags=github.com/hashicorp/raft=-race=false -gcflags=github.com/go-zookeeper/zk=-race=false
 
 # Go 1.27 gives those two packages allocators that do not tell the detector about reused memory, so it would report races between
 # unrelated objects. The programs that tests build keep the usual allocators, and so share the build cache with the other tiers.
 RACE_ENV := CGO_ENABLED=1 GOEXPERIMENT=nosizespecializedmalloc
-RACE     += '-exec=env -u GOEXPERIMENT'
+RACE_RUN := '-exec=env -u GOEXPERIMENT'
 
 # The detector makes tests several times slower, so tier 2 has only these packages. The nightly workflow has all.
 RACE_FOLDERS  := acl auth log protocol replication metadata/raftstore zkstore internal/node/mirror internal/node/tiering \
@@ -66,7 +69,11 @@ RACE_PACKAGES := $(RACE_FOLDERS:%=./%/...)
 
 # With -short, the tests of random histories take smaller samples than in make test. With the tag invariants, no panic of a decoder is recovered.
 test-race: tools bin/gotestsum ## the part of tier 2 with the race detector; RACE_PACKAGES=./... for all
-	$(RACE_ENV) tests/rerun.sh $(TEST) $(RACE) -tags peers,invariants -short -timeout 1h $(RACE_PACKAGES)
+	$(RACE_ENV) tests/rerun.sh $(TEST) $(RACE) $(RACE_RUN) -short -timeout 1h $(RACE_PACKAGES)
+
+# Fills Go's build cache for test-race. CI does that beside test-waiting.
+compile-race:
+	$(RACE_ENV) $(GO) list -export -test $(RACE) $(RACE_PACKAGES) >/dev/null
 
 test-long: tools ## tier 3: takes days; ONLY=PATH selects files or folders
 	tests/tier.sh run long $(ONLY) -- $(GO) test -vet=off -count=1 -p 1 -v -tags peers,long -timeout 0
