@@ -93,7 +93,13 @@ func (c *Cleaned) AppendAbortedTxn(t index.AbortedTxn) error {
 	return nil
 }
 
-func (c *Cleaned) Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp int64, batches []byte) error {
+// Append is [Cleaned.AppendBatches]. It takes the timestamps from the batches.
+func (c *Cleaned) Append(lastOffset, _, _ int64, batches []byte) error {
+	return c.AppendBatches(lastOffset, batches)
+}
+
+// AppendBatches writes and indexes whole batches, the last of which ends at lastOffset.
+func (c *Cleaned) AppendBatches(lastOffset int64, batches []byte) error {
 	s := c.Segment
 	pos := s.Size.Load()
 	if !s.CanHoldOffset(lastOffset) || pos+int64(len(batches)) > 1<<31-1 {

@@ -30,8 +30,11 @@ func (set *Set) Err() error {
 //   - If a range of a file is unreadable and the rest of the disk works, the log stays in service too.
 //   - After any other I/O error, this log goes offline.
 //
-// Protocol errors, damaged batches and errors that are already a [datadir.StorageError] are returned as they are.
+// Nil, protocol errors, damaged batches and errors that are already a [datadir.StorageError] are returned as they are.
 func (set *Set) Fail(op string, err error) error {
+	if err == nil {
+		return nil
+	}
 	var (
 		storage    *datadir.StorageError
 		corrupt    *CorruptBatchError

@@ -152,6 +152,9 @@ func (l List) Floor(offset int64) int {
 	return low - 1
 }
 
+// From returns the segment that would hold offset, and all later ones.
+func (l List) From(offset int64) List { return l[max(0, l.Floor(offset)):] }
+
 func (l List) Size() int64 {
 	var n int64
 	for _, s := range l {
