@@ -5,5 +5,5 @@
 // clean shutdown.
 //
 // The files have the formats of Apache Kafka. Except for the marker, they also have a checksum, in a place that Apache Kafka
-// ignores. Package log decides when a file is written, and what to do about a damaged file.
+// ignores. The callers decide when a file is written, and package recovery what to do about a damaged one.
 package checkpoint

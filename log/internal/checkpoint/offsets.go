@@ -84,7 +84,9 @@ func (c *File) ReadVerified() (offsets map[protocol.TopicPartition]int64, isVeri
 // Write durably replaces the file's contents; a crash leaves the old ones or the new ones. It sorts the entries. It needs
 // no disk space if the file has these entries already.
 func (c *File) Write(entries []PartitionOffset) error {
-	sortByTopicPartition(entries)
+	slices.SortFunc(entries, func(a, b PartitionOffset) int {
+		return cmp.Or(strings.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
+	})
 	checksum := PartitionOffset{Partition: protocol.TopicPartition{Topic: checksumTopic}, Offset: checkpointChecksum(entries)}
 	b := AppendOffsets(nil, append(entries, checksum))
 	c.mu.Lock()
@@ -120,12 +122,6 @@ func splitChecksumEntry(entries []PartitionOffset) (_ []PartitionOffset, isVerif
 		return nil, false, errCheckpointChecksum
 	}
 	return entries, false, nil
-}
-
-func sortByTopicPartition(entries []PartitionOffset) {
-	slices.SortFunc(entries, func(a, b PartitionOffset) int {
-		return cmp.Or(strings.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
-	})
 }
 
 // ParseOffsets reads the contents of a checkpoint file.

@@ -2,18 +2,25 @@ package datadir
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Dir is one data directory: whether it can be used, and the files that describe all logs in it.
@@ -178,4 +185,115 @@ func (d *Dir) RetryUnfinished() {
 	for _, work := range retries {
 		work()
 	}
+}
+
+// ErrClosed says that the log has been closed, deleted or moved. A client gets KAFKA_STORAGE_ERROR, and then looks up
+// the partition's leader again.
+var ErrClosed = fmt.Errorf("%w: the log is closed", protocol.ErrKafkaStorageError)
+
+// StorageError says that a data directory, or one log in it, could not be read or written and has been offline since then.
+// It unwraps to KAFKA_STORAGE_ERROR and to the cause.
+type StorageError struct {
+	Dir string // the data directory
+	Op  string // what was being done, e.g. "append to my-topic-0"
+	Err error
+	// Temporary says that the cause is a shortage of disk space, memory or file descriptors. If the shortage has interrupted a change to a
+	// log, the change is finished once the shortage is over, and the log returns to service. If it has prevented the creation of a log, the
+	// caller can try again.
+	Temporary bool
+}
+
+func (e *StorageError) Error() string {
+	return fmt.Sprintf("data directory %s: %s: %v", e.Dir, e.Op, e.Err)
+}
+
+// Unwrap returns KAFKA_STORAGE_ERROR and the cause.
+func (e *StorageError) Unwrap() []error { return []error{protocol.ErrKafkaStorageError, e.Err} }
+
+// UnfinishedError says that an operation was abandoned partway through, so that the log in memory and the log on the disk
+// differ.
+type UnfinishedError struct{ Err error }
+
+func (e *UnfinishedError) Error() string { return "operation abandoned partway: " + e.Err.Error() }
+
+// Unwrap returns the error of the last attempt.
+func (e *UnfinishedError) Unwrap() error { return e.Err }
+
+// RetryOnShortage retries an operation that must not be left half done, for as long as it fails for lack of descriptors, memory or
+// disk space. After about a second it gives up and returns an UnfinishedError.
+func RetryOnShortage(do func() error) error {
+	backoff := pace.Backoff{First: time.Millisecond, Max: time.Second}
+	for failures := 1; ; failures++ {
+		err := do()
+		if err == nil || !vfs.IsResourceShortage(err) {
+			return err
+		}
+		if failures > 10 {
+			return &UnfinishedError{err}
+		}
+		time.Sleep(backoff.After(failures))
+	}
+}
+
+// InUseError reports that another process holds the lock on a data directory.
+type InUseError struct{ Dir string }
+
+func (e *InUseError) Error() string {
+	return fmt.Sprintf("data directory %s is in use: its .lock is held by another process, which may be a running broker", e.Dir)
+}
+
+// Env is what the data directories of a node, and all logs in them, get from the node. log.ManagerOptions describes the first fields.
+type Env struct {
+	FS                   vfs.FS
+	Logger               *slog.Logger
+	Now, ExpiryTime      func() time.Time
+	Rand                 func(n int64) int64
+	BootID               string
+	Overdue, DelayWindow time.Duration
+	NoBackground         bool
+	SharedSyncFrom       int        // if it is not 0, it replaces the number of logs from which their whole file system is synced
+	OnDirFailure         func(*Dir) // called once for a directory that has gone offline
+
+	RunningSince         time.Time    // when the start was complete
+	Running              atomic.Bool  // the start is complete, so only disk errors take a directory offline
+	Failures, Recoveries atomic.Int64 // how often a log or a directory has gone offline, and a log has come back
+	FlushThreads         atomic.Int64
+	Stopped              <-chan struct{} // closed when the background work must end
+	Background           sync.WaitGroup
+}
+
+// NowMs returns the present time in milliseconds.
+func (e *Env) NowMs() int64 { return e.Now().UnixMilli() }
+
+// GoUnlessNoBackground calls do in a goroutine that a shutdown waits for. With NoBackground it calls do itself.
+func (e *Env) GoUnlessNoBackground(do func()) {
+	if e.NoBackground {
+		do()
+	} else {
+		e.Background.Go(do)
+	}
+}
+
+// ParallelSyncs limits how many logs of a directory sync their own files at a time. The file system commits concurrent syncs together.
+const ParallelSyncs = 16
+
+// InParallel calls do for each log, with a bounded number of concurrent calls. With NoBackground the calls are made one after the
+// other, so that a simulation is deterministic.
+func InParallel[L any](ctx context.Context, e *Env, logs []L, do func(L) error) error {
+	workers := max(ParallelSyncs, int(e.FlushThreads.Load()))
+	if e.NoBackground {
+		workers = 1
+	}
+	var g errgroup.Group
+	g.SetLimit(workers)
+	for _, l := range logs {
+		if ctx.Err() != nil {
+			break
+		}
+		g.Go(func() error { return do(l) })
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
 }

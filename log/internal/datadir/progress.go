@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kbin"
+
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -77,8 +79,8 @@ const (
 	BaseFailed     = -3
 )
 
-// The number of leader epochs in a note, which holds the newest ones. Older epochs must already be in the log's own epoch
-// file, because recovery does not read the batches that the note covers.
+// ProgressEpochs is the number of leader epochs in a note, which holds the newest ones. Older epochs must already be in the log's own
+// epoch file, because recovery does not read the batches that the note covers.
 const ProgressEpochs = 8
 
 var progressTable = crc32.MakeTable(crc32.Castagnoli)
@@ -111,68 +113,21 @@ func (n *ProgressNote) append(dst []byte) []byte {
 	return dst
 }
 
-// binaryReader decodes the fields of this program's own binary files. It sets its field bad if the input ends too early.
-type binaryReader struct {
-	b   []byte
-	bad bool
-}
-
-func (r *binaryReader) varint() int64 {
-	zigzag := r.uvarint()
-	return int64(zigzag>>1) ^ -int64(zigzag&1)
-}
-
-func (r *binaryReader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
-		r.bad, r.b = true, nil
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *binaryReader) bytes(n uint64) []byte {
-	if n > uint64(len(r.b)) {
-		r.bad, r.b = true, nil
-		return nil
-	}
-	b := r.b[:n]
-	r.b = r.b[n:]
-	return b
-}
-
-func (r *binaryReader) byte() byte {
-	if b := r.bytes(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (r *binaryReader) uuid() (u protocol.UUID) {
-	copy(u[:], r.bytes(16))
-	return u
-}
-
 func parseProgressNote(b []byte) (n ProgressNote, ok bool) {
-	r := binaryReader{b: b}
-	n.Partition.Topic = string(r.bytes(r.uvarint()))
-	partition := r.varint()
-	n.TopicID = r.uuid()
-	n.LogEndOffset, n.Base, n.Size = r.varint(), r.varint(), r.varint()
-	n.NoProducers = r.byte()&1 != 0
-	for range r.byte() {
-		e := checkpoint.EpochEntry{Epoch: int32(r.varint()), StartOffset: r.varint()}
-		if r.bad {
-			break
-		}
-		n.Epochs = append(n.Epochs, e)
+	r := kbin.Reader{Src: b}
+	n.Partition.Topic = string(r.Span(int(r.Uvarint())))
+	partition := r.Varlong()
+	n.TopicID = r.Uuid()
+	n.LogEndOffset, n.Base, n.Size = r.Varlong(), r.Varlong(), r.Varlong()
+	n.NoProducers = r.Int8()&1 != 0
+	for range uint8(r.Int8()) {
+		n.Epochs = append(n.Epochs, checkpoint.EpochEntry{Epoch: int32(r.Varlong()), StartOffset: r.Varlong()})
 	}
-	if len(r.b) > 0 {
-		n.AbortCount = r.varint()
+	if len(r.Src) > 0 {
+		n.AbortCount = r.Varlong()
 	}
 	n.Partition.Partition = int32(partition)
-	return n, !r.bad && partition >= 0 && partition <= math.MaxInt32
+	return n, r.Ok() && partition >= 0 && partition <= math.MaxInt32
 }
 
 func (p *Progress) header() []byte {
@@ -263,6 +218,10 @@ func (p *Progress) KeepNote(n ProgressNote) {
 func (p *Progress) AddNotes(notes iter.Seq[ProgressNote]) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.addLocked(notes)
+}
+
+func (p *Progress) addLocked(notes iter.Seq[ProgressNote]) error {
 	if p.bootID == "" || p.Failed {
 		return nil
 	}
@@ -272,7 +231,11 @@ func (p *Progress) AddNotes(notes iter.Seq[ProgressNote]) error {
 		}
 	}
 	p.encodeLocked(notes)
-	return p.appendLocked()
+	if err := vfs.WriteOver(p.file, p.buf, p.size); err != nil {
+		return err
+	}
+	p.size += int64(len(p.buf))
+	return nil
 }
 
 func (p *Progress) encodeLocked(notes iter.Seq[ProgressNote]) {
@@ -280,14 +243,6 @@ func (p *Progress) encodeLocked(notes iter.Seq[ProgressNote]) {
 	for n := range notes {
 		p.buf = n.append(p.buf)
 	}
-}
-
-func (p *Progress) appendLocked() error {
-	if err := vfs.WriteOver(p.file, p.buf, p.size); err != nil {
-		return err
-	}
-	p.size += int64(len(p.buf))
-	return nil
 }
 
 // Rewrite replaces the file with one that has only the given notes. A log without a note is not trusted.
@@ -314,9 +269,7 @@ func (p *Progress) rewriteLocked(records []byte) error {
 		_ = f.Close()
 		return err
 	}
-	if p.file != nil {
-		_ = p.file.Close() // the file has been replaced
-	}
+	p.closeLocked()
 	p.file, p.size = f, int64(len(b))
 	return nil
 }
@@ -335,18 +288,7 @@ func (p *Progress) NeedsRewrite() bool {
 func (p *Progress) InvalidateNote(tp protocol.TopicPartition, topicID protocol.UUID) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.bootID == "" || p.Failed {
-		return nil
-	}
-	err := error(nil)
-	if p.file == nil {
-		err = p.rewriteLocked(nil)
-	}
-	if err == nil {
-		n := ProgressNote{Partition: tp, TopicID: topicID, Base: -1}
-		p.buf = n.append(p.buf[:0])
-		err = p.appendLocked()
-	}
+	err := p.addLocked(slices.Values([]ProgressNote{{Partition: tp, TopicID: topicID, Base: -1}}))
 	if vfs.IsDiskFull(err) {
 		return p.dropNotesLocked()
 	}
@@ -370,10 +312,7 @@ func (p *Progress) Sync() error {
 // dropNotesLocked needs no room on the disk. It keeps the header if it can: without it, the next start would take a kill for a power cut,
 // and cut a log off at damage. The kept notes ask for more checks than a header alone would, so with them the file has to go.
 func (p *Progress) dropNotesLocked() error {
-	if p.file != nil {
-		_ = p.file.Close()
-		p.file = nil
-	}
+	p.closeLocked()
 	if len(p.kept) == 0 {
 		if f, err := p.fs.OpenFile(p.path, os.O_RDWR, 0); err == nil {
 			truncateErr := f.Truncate(int64(len(p.header())))
@@ -383,14 +322,6 @@ func (p *Progress) dropNotesLocked() error {
 			}
 		}
 	}
-	return p.removeLocked()
-}
-
-func (p *Progress) removeLocked() error {
-	if p.file != nil {
-		_ = p.file.Close()
-		p.file = nil
-	}
 	return vfs.RemoveIfExists(p.fs, p.path)
 }
 
@@ -398,12 +329,16 @@ func (p *Progress) removeLocked() error {
 func (p *Progress) Close(remove bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.closeLocked()
 	if remove {
-		return p.removeLocked()
+		return vfs.RemoveIfExists(p.fs, p.path)
 	}
+	return nil
+}
+
+func (p *Progress) closeLocked() {
 	if p.file != nil {
 		_ = p.file.Close() // a lost note only makes the next start check more
 		p.file = nil
 	}
-	return nil
 }

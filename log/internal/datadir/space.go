@@ -50,6 +50,7 @@ type Space struct {
 	hadFreeInodes atomic.Bool // the file system has reported a free inode since the start
 }
 
+// FullRetryMs is the time between two trial appends after a write has failed for lack of space.
 const FullRetryMs = 1000
 
 // CheckRoomForAppend returns an error if an append must be rejected because the disk is full. There are two cases. If free space

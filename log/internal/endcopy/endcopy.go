@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	tailCopyBytes = 8 << 10
-	maxTailCopies = 2048 // of all logs together, which makes 16 MiB
+	copyBytes = 8 << 10
+	maxCopies = 2048 // of all logs together, which makes 16 MiB
 )
 
 // Buffer holds a copy of the last bytes that were appended to a file, so that a reader at the end of the log needs no system
@@ -32,15 +32,15 @@ func New(count *atomic.Int32) Buffer { return Buffer{count: count} }
 func (t *Buffer) Add(pos int64, b []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.buf == nil || len(b) > tailCopyBytes {
+	if t.buf == nil || len(b) > copyBytes {
 		t.start, t.buf = pos+int64(len(b)), t.buf[:0]
 		return
 	}
 	if pos != t.start+int64(len(t.buf)) {
 		t.start, t.buf = pos, t.buf[:0]
 	}
-	if len(t.buf)+len(b) > tailCopyBytes {
-		keep := min(len(t.buf), tailCopyBytes/2, tailCopyBytes-len(b))
+	if len(t.buf)+len(b) > copyBytes {
+		keep := min(len(t.buf), copyBytes/2, copyBytes-len(b))
 		t.start, t.buf = pos-int64(keep), append(t.buf[:0], t.buf[len(t.buf)-keep:]...)
 	}
 	t.buf = append(t.buf, b...)
@@ -58,10 +58,10 @@ func (t *Buffer) AppendRange(dst []byte, pos, size int64) ([]byte, bool) {
 	//
 	// Check the count with Load before calling Add. Otherwise, once the limit is reached, all these reads would keep writing to a counter
 	// that all logs share, and the processors would contend for it.
-	wantsCopy := t.buf == nil && pos+size == t.start && size <= tailCopyBytes
-	if wantsCopy && t.count.Load() < maxTailCopies {
-		if t.count.Add(1) <= maxTailCopies {
-			t.buf = make([]byte, 0, tailCopyBytes)
+	wantsCopy := t.buf == nil && pos+size == t.start && size <= copyBytes
+	if wantsCopy && t.count.Load() < maxCopies {
+		if t.count.Add(1) <= maxCopies {
+			t.buf = make([]byte, 0, copyBytes)
 		} else {
 			t.count.Add(-1)
 		}

@@ -9,7 +9,7 @@ import (
 
 func TestTailCopyIsMadeOnlyBelowTheLimit(t *testing.T) {
 	var count atomic.Int32
-	count.Store(maxTailCopies - 1)
+	count.Store(maxCopies - 1)
 	hasCopy := func(c *Buffer) bool {
 		c.Add(0, []byte("a"))
 		c.AppendRange(nil, 0, 1) // asks for a copy
@@ -18,7 +18,7 @@ func TestTailCopyIsMadeOnlyBelowTheLimit(t *testing.T) {
 		return found
 	}
 	last, surplus := &Buffer{count: &count}, &Buffer{count: &count}
-	if !hasCopy(last) || hasCopy(surplus) || count.Load() != maxTailCopies {
+	if !hasCopy(last) || hasCopy(surplus) || count.Load() != maxCopies {
 		t.Fatalf("the last copy is rejected or one more is made; the count is %d", count.Load())
 	}
 	last.Free()
@@ -41,12 +41,12 @@ func TestTailCopyHasWhatTheFileHas(t *testing.T) {
 		hadCopy := tail.buf != nil
 		tail.Add(int64(len(file)), b)
 		file = append(file, b...)
-		if _, ok := tail.AppendRange(nil, int64(len(file)-len(b)), int64(len(b))); !ok && hadCopy && len(b) <= tailCopyBytes {
+		if _, ok := tail.AppendRange(nil, int64(len(file)-len(b)), int64(len(b))); !ok && hadCopy && len(b) <= copyBytes {
 			t.Fatalf("the last append of %d bytes is not in the copy", len(b))
 		}
 		from := max(0, len(file)-1-r.IntN(10_000))
 		to := from + 1 + r.IntN(len(file)-from)
-		if got, ok := tail.AppendRange(nil, int64(from), int64(to-from)); (ok && !bytes.Equal(got, file[from:to])) || cap(tail.buf) > tailCopyBytes {
+		if got, ok := tail.AppendRange(nil, int64(from), int64(to-from)); (ok && !bytes.Equal(got, file[from:to])) || cap(tail.buf) > copyBytes {
 			t.Fatalf("bytes %d to %d of %d differ, or the copy has grown to %d bytes", from, to, len(file), cap(tail.buf))
 		}
 	}

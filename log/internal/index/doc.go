@@ -6,5 +6,5 @@
 // lists a segment's aborted transactions.
 //
 // One goroutine at a time changes an index, with the lock of its log held. Any number of goroutines may search it. This package
-// keeps no file open and syncs none. Package log syncs the files, and rebuilds an index from the batches after a crash.
+// keeps no file open and syncs none. Package durable syncs the files, and package recovery rebuilds an index after a crash.
 package index

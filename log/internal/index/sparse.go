@@ -47,7 +47,7 @@ func parseIndexEntry(b []byte, entrySize int) Entry {
 }
 
 // The newest entries of an index are kept in memory. When they number MaxLastEntries, they are written to
-// the file and shrinks to the newest keptLastEntries.
+// the file, and only the newest keptLastEntries stay.
 const (
 	MaxLastEntries  = 256
 	keptLastEntries = 128

@@ -106,7 +106,7 @@ type txnFile struct {
 	isCorrupt  bool     // the right contents are unknown, and all reads fail
 }
 
-// add notes one more entry, and returns its bytes.
+// add counts one more entry, and returns its bytes.
 func (f *txnFile) add(t AbortedTxn) []byte {
 	entry := AppendAbortedTxn(nil, t)
 	f.size, f.lastOffset, f.sum = f.size+AbortedTxnSize, t.LastOffset, crc32.Update(f.sum, castagnoli, entry)

@@ -2,14 +2,18 @@ package journal
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
@@ -332,4 +336,69 @@ func (f *journalFile) closeHandles() {
 		_ = file.Close() // durability rests on the syncs alone
 	}
 	f.handles = nil
+}
+
+// The files of the journal come and go, and a power cut can leave a new one empty. So the journal's directory does not show that a file
+// with acknowledged records is missing, empty or short. Each file therefore has a marker: an empty file in the data directory, whose name has
+// the file's number and size. The marker exists only while the file is complete and synced.
+//
+// A program without markers takes one for an empty file of version 1, and removes it with the journal. So no marker outlasts a downgrade.
+const journalMarkerFormat = Prefix + "has-%d-%d"
+
+// ParseMarker returns the number and the size of the file that a marker's name describes.
+func ParseMarker(name string) (number, size int64, ok bool) {
+	if !strings.HasPrefix(name, Prefix) {
+		return 0, 0, false
+	}
+	_, err := fmt.Sscanf(name, journalMarkerFormat, &number, &size)
+	return number, size, err == nil
+}
+
+// createMarker gives a marker to a new file, whose content and name are durable.
+func (j *Journal) createMarker(f *journalFile, number int64) error {
+	f.marker = filepath.Join(j.dir.Path, fmt.Sprintf(journalMarkerFormat, number, f.capacity))
+	file, err := j.dir.FS.OpenFile(f.marker, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	if err := file.Close(); err != nil {
+		return err
+	}
+	return j.dir.FS.SyncDir(j.dir.Path)
+}
+
+// Apache Kafka on ZooKeeper runs its shutdown even after it has refused to start beside the journal. It has loaded no log then, so it
+// empties the log start offset checkpoints of all its data directories. Records that DeleteRecords has removed would be readable again.
+// So the journal's directory has a copy of that checkpoint. The copy cannot be outdated, because Apache Kafka does not run while it exists.
+
+// LogStartsPath returns the path of the copy.
+func (j *Journal) LogStartsPath() string {
+	return filepath.Join(j.path(), datadir.LogStartCheckpointName)
+}
+
+// HasLogStarts reports whether the copy may exist.
+func (j *Journal) HasLogStarts() bool {
+	_, err := j.dir.FS.Stat(j.LogStartsPath())
+	return !vfs.IsNotExist(err)
+}
+
+// LogStarts returns the copy of the log start offset checkpoint. Its file need not exist.
+func (j *Journal) LogStarts() *checkpoint.File {
+	return checkpoint.NewFile(j.dir.FS, j.LogStartsPath())
+}
+
+// copyLogStarts writes the copy. It is called before the checkpoint itself is written, whose sync of the data directory also makes the
+// name of the journal's directory durable.
+func (j *Journal) copyLogStarts(entries []checkpoint.PartitionOffset) error {
+	if len(entries) == 0 && !j.HasLogStarts() {
+		return nil
+	}
+	err := j.createDir()
+	if err == nil {
+		err = j.LogStarts().Write(entries)
+	}
+	if vfs.IsDiskFull(err) && !j.HasLogStarts() {
+		return nil // an unchanged checkpoint needs no space, and a start or a shutdown on a full disk relies on that
+	}
+	return err
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// This file has the bytes of the [journal]. The columns of the tables are position, field and size in bytes.
+// This file has the bytes of the journal. The columns of the tables are position, field and size in bytes.
 //
 // A file consists of blocks of 4 KiB; earlier programs have also used 512 bytes. The first block has the header:
 //
@@ -29,7 +29,7 @@ import (
 //	   unsynced    8   all frames with a lower sequence were synced when this one began. The length includes it. It may be absent
 //
 // Zeros follow up to the end of the block. A power cut can tear a frame and keep later ones that were under way at the same time. The
-// field unsynced distinguishes that from damage to a frame that was acknowledged; see journal_damage.go.
+// field unsynced distinguishes that from damage to a frame that was acknowledged; see read.go.
 // A record holds batches of one log:
 //
 //	0  length      4   size of the batches in bytes
@@ -38,7 +38,7 @@ import (
 //	24 offset      8   everything below this offset is in the log's own files, or in earlier records
 //	32 batches         the log's batches, starting at that offset
 //
-// In the place of batches, a sync note (see journal_sync_notes.go) has nothing, or 12 bytes, which is less than any batch:
+// In the place of batches, a sync note (see sync_notes.go) has nothing, or 12 bytes, which is less than any batch:
 //
 //	32 epoch       4   the leader epoch of the last batch below the offset
 //	36 start       8   the offset at which that epoch began
@@ -73,7 +73,7 @@ type Key struct {
 	Partition int32
 }
 
-// Record is one record of the journal: consecutive batches of one log, starting at offset.
+// Record is one record of the journal: consecutive batches of one log, starting at Offset.
 type Record struct {
 	Key     Key
 	voids   bool
@@ -84,7 +84,7 @@ type Record struct {
 
 	sequence uint64 // of its frame; 0 in version 1
 	lostEnd  int64  // if the record is damaged, it has no batches, and this is the offset at which they ended
-	// followsSynced says that all frames before this record's were synced. The log then had all offsets below offset on the disk.
+	// followsSynced says that all frames before this record's were synced. The log then had all offsets below Offset on the disk.
 	followsSynced bool
 }
 

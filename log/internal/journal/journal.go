@@ -16,25 +16,17 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-// journal is a write-ahead log that all logs of a data directory share, so that one sync makes the batches of many logs durable. The
-// [syncer] copies the unsynced batches of all waiting logs into one frame of the journal, and syncs that frame. After a power cut, a start
-// copies the batches that the logs have lost back from the journal, see [recovery.logLoad.restoreFromJournal].
-//
-// A sync of the journal is also cheaper than that of a single log. A log grows, so its sync has to wait until the file system has recorded
-// the new size and the new blocks. The files of the journal are filled with zeros before their first use, and are then only overwritten,
-// with direct I/O if the file system has it.
-//
-// The journal has several files and writes to one at a time. A file goes through these states:
+// Journal is the journal of one data directory. It has several files and writes to one at a time. A file goes through these states:
 //
 //  1. Free: it has a header, and no valid frame.
 //  2. Current: frames are added.
 //  3. Full: it waits until its logs are synced. It then gets a new salt and is free again, or it is removed.
 //
-// A start finds all files full, and removes them. journal_format.go has the bytes, and journal_files.go creates and empties the files.
+// A start finds all files full, and removes them. format.go has the bytes, and files.go creates and empties the files.
 //
 // Invariant: a file is not emptied before the older files whose records it voids. They would be valid again.
 //
-// Invariant: if a log's durableOffset is above its syncedOffset, the journal has all batches in between.
+// Invariant: the journal has all batches of a log that count as durable, and are not synced in the log's own files.
 type Journal struct {
 	dir         *datadir.Dir
 	maxFileSize int64
@@ -49,7 +41,7 @@ type Journal struct {
 
 	MayLackRecords bool // the start has found that synced frames may be lost, and it is unknown which logs they had
 
-	// mu is not held while a frame or a new file is written. It may be locked while a log's mu is held, but not the other way round.
+	// mu is not held while a frame or a new file is written. It may be locked while a log's lock is held, but not the other way round.
 	mu          sync.Mutex
 	files       []*journalFile // in the order of their present use, oldest first
 	current     *journalFile   // nil until something is written
@@ -58,7 +50,7 @@ type Journal struct {
 	isEmptying  bool           // a goroutine empties the full files
 	closed      bool
 
-	unwrittenNotes map[Member]SyncNote // see journal_sync_notes.go
+	unwrittenNotes map[Member]SyncNote // see sync_notes.go
 	isWritingNotes bool                // a goroutine writes them
 	isNoteDue      bool                // AddSyncNotes was called since its last attempt
 }
@@ -75,7 +67,7 @@ type Member interface {
 // journalFile is one file of the journal. The fields from salt on are guarded by Journal.mu.
 type journalFile struct {
 	path     string
-	marker   string // its path; empty if an earlier program has written the file. See journal_inventory.go
+	marker   string // its path; empty if an earlier program has written the file. See journalMarkerFormat
 	capacity int64  // the file is full at this size; its last frame may end beyond it
 	flag     int    // the flag with which it is opened: platform.DirectIO or 0
 
@@ -232,7 +224,7 @@ func (j *Journal) markFullLocked(f *journalFile) {
 }
 
 // Void voids all journal records of logs by one frame, so that a start does not restore them. It is called before the logs are
-// truncated or leave the directory. The caller has set segment.Set.Truncating, and holds a log's mu unless the log is closed. If a log keeps batches
+// truncated or leave the directory. The caller has set segment.Set.Truncating, and holds a log's lock unless the log is closed. If a log keeps batches
 // that are durable only in the journal, the caller must sync them first.
 func (j *Journal) Void(keys ...Key) error {
 	frame, err := j.reserve(func() (*Frame, error) { return j.reserveVoidLocked(keys) })
@@ -256,7 +248,7 @@ func (j *Journal) reserveVoidLocked(logs []Key) (frame *Frame, err error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	// A truncation cannot wait until a file has been emptied, because that needs the log's mu.
+	// A truncation cannot wait until a file has been emptied, because that needs the log's lock.
 	f, err := j.anyWritableFileLocked()
 	if err != nil {
 		return nil, err
@@ -278,7 +270,7 @@ func (j *Journal) orderBeforeLocked(key Key, by *journalFile) {
 	}
 }
 
-// forgetLocked notes that all earlier records of a log are void.
+// forgetLocked records that all earlier records of a log are void.
 func (j *Journal) forgetLocked(key Key) {
 	for _, f := range j.files {
 		delete(f.logs, key)
@@ -317,10 +309,12 @@ func (j *Journal) Close(remove bool) error {
 	return j.RemoveDir()
 }
 
+// IsOwnName reports whether an entry of a data directory belongs to its journal.
 func IsOwnName(name string) bool {
 	return name == DirName || strings.HasPrefix(name, Prefix)
 }
 
+// IsAmong reports whether the data directory with these entries has a journal.
 func IsAmong(entries []fs.DirEntry) bool {
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return IsOwnName(e.Name()) })
 }

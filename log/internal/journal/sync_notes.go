@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// After a power cut, a start cuts a log at a bad batch that is not known to have been synced (load_damage.go). The recovery point can be
+// After a power cut, a start cuts a log at a bad batch that is not known to have been synced. The recovery point can be
 // days behind, and the journal lacks the batches that a log has synced in its own files. One flipped bit would then cost all the acknowledged
 // records behind it. So the journal also gets a sync note: a record without batches, whose offset says how far the log's files are synced.
 // A log gets one after such a sync, and before the journal drops its records.
@@ -26,6 +26,15 @@ import (
 // their CPU time.
 const syncNotePause = time.Second
 
+// SyncNote is a note that has yet to be written.
+type SyncNote struct {
+	Partition protocol.TopicPartition
+	Offset    int64                 // the log's own files are synced up to it
+	Epoch     checkpoint.EpochEntry // of the last batch below that offset; the epoch is -1 if it is unknown
+	// IsOutdated reports whether the log may have been truncated or closed since. It is called with the journal's lock held.
+	IsOutdated func() bool
+}
+
 // OnOwnSync is called after a log has synced its own files. A broker with only bulk writes adds nothing but notes to the journal, so this
 // also empties the full files.
 func (j *Journal) OnOwnSync(l Member) {
@@ -33,7 +42,7 @@ func (j *Journal) OnOwnSync(l Member) {
 	j.StartEmptying()
 }
 
-// AddSyncNotes writes sync notes for logs in the background. The caller holds no log's mu.
+// AddSyncNotes writes sync notes for logs in the background. The caller holds no log's lock.
 func (j *Journal) AddSyncNotes(logs ...Member) {
 	j.queueSyncNotes(logs)
 	j.mu.Lock()
@@ -65,15 +74,6 @@ func (j *Journal) carryOverSyncNotes(logs []Member) error {
 		return err
 	}
 	return j.Commit(frame)
-}
-
-// SyncNote is a note that has yet to be written.
-type SyncNote struct {
-	Partition protocol.TopicPartition
-	Offset    int64                 // the log's own files are synced up to it
-	Epoch     checkpoint.EpochEntry // of the last batch below that offset; the epoch is -1 if it is unknown
-	// IsOutdated reports whether the log may have been truncated or closed since. It is called with the journal's lock held.
-	IsOutdated func() bool
 }
 
 // writeSyncNotes makes one attempt after each call of AddSyncNotes. If the journal has no room, the notes wait for the next call, and the
@@ -120,9 +120,7 @@ func (j *Journal) reserveSyncNotesLocked(chooseFile func() (*journalFile, error)
 	return j.reserveLocked(f, buf)
 }
 
-// RenewSyncNotes is called after records of the logs have been dropped or voided. It notes the logs of which the journal has nothing left.
+// RenewSyncNotes is called after records of the logs have been dropped or voided. It writes notes for the logs of which the journal has nothing left.
 func (j *Journal) RenewSyncNotes(logs []Member) {
 	j.AddSyncNotes(slices.DeleteFunc(logs, func(l Member) bool { return j.HasLiveRecords(l.JournalKey()) })...)
 }
-
-func (r *Record) isSyncNote() bool { return !r.voids && len(r.Batches) == 0 && r.lostEnd == 0 }

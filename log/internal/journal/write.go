@@ -40,7 +40,7 @@ func (j *Journal) NewFrameBuffer(size int64) []byte {
 }
 
 // ReserveBatches reserves the place of a frame with records of batches. It returns nil if the journal cannot take the frame now, or if
-// IsOutdated reports that one of its logs may have been truncated. Calls must not overlap, so that the records of a log are in the order of
+// isOutdated reports that one of its logs may have been truncated. Calls must not overlap, so that the records of a log are in the order of
 // their offsets.
 func (j *Journal) ReserveBatches(buf []byte, isOutdated func() bool) *Frame {
 	frame, err := j.reserve(func() (*Frame, error) {
@@ -85,16 +85,14 @@ func (j *Journal) reserveLocked(f *journalFile, buf []byte) (frame *Frame, err e
 	frame = &Frame{
 		file: f, handle: handle, pos: f.size, salt: f.salt, sequence: sequence, buf: buf, previous: f.newest, done: make(chan struct{}),
 	}
-	if f.firstFrame == 0 {
-		f.firstFrame = frame.sequence
-	}
+	f.firstFrame = cmp.Or(f.firstFrame, sequence)
 	f.newest = frame
 	f.size += int64(roundUp(len(buf), BlockSize))
 	frame.end, f.usedSize = f.size, max(f.usedSize, f.size)
 	return frame, nil
 }
 
-// Commit writes and syncs a frame. Its records may continue those of earlier frames. So commit also waits for the earlier frames of
+// Commit writes and syncs a frame. Its records may continue those of earlier frames. So Commit also waits for the earlier frames of
 // the file, and fails if one of them has failed. The file then takes no more frames.
 func (j *Journal) Commit(frame *Frame) error {
 	f := frame.file

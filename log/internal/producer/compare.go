@@ -2,7 +2,7 @@ package producer
 
 // LoadSnapshot loads the snapshot at offset into an empty state. It changes no file.
 func (m *StateManager) LoadSnapshot(offset int64, limit HistoryLimit) error {
-	entries, err := readProducerSnapshot(m.fs, m.snapshotPath(offset))
+	entries, err := m.ReadSnapshot(offset)
 	if err == nil {
 		m.load(offset, entries, limit)
 		m.endOffset = offset
@@ -12,7 +12,7 @@ func (m *StateManager) LoadSnapshot(offset int64, limit HistoryLimit) error {
 
 // ConfirmsSnapshot is like [StateManager.Confirms], for the snapshot file at the end offset of m.
 func (m *StateManager) ConfirmsSnapshot(nowMs int64, isComplete bool) bool {
-	entries, err := readProducerSnapshot(m.fs, m.snapshotPath(m.endOffset))
+	entries, err := m.ReadSnapshot(m.endOffset)
 	return err == nil && m.confirms(entries, nowMs, isComplete)
 }
 

@@ -5,6 +5,6 @@
 // out of order or has an old epoch. It also knows the open transactions, which determine the last stable offset. It saves this
 // state in snapshot files, in the format of Apache Kafka.
 //
-// The package reads no segments and takes no lock. Package log passes it each appended batch, and guards it with the lock of the
-// log. To restore the state, package log loads a snapshot and replays the batches that follow it.
+// The package reads no segments and takes no lock. Package replica passes it each appended batch, and guards it with the lock of the
+// log. To restore the state, package replay loads a snapshot and replays the batches that follow it.
 package producer

@@ -10,7 +10,7 @@ import (
 // and librdkafka are 2 and 5 minutes.
 const RetryWindow = 15 * time.Minute
 
-// Owner says to which principal a producer's memory is charged. Package log chooses the values, and limits the number of producers for
+// Owner says to which principal a producer's memory is charged. Package replay chooses the values, and limits the number of producers for
 // each. 0 means that the producer is charged to no principal. Owners are not saved in snapshots.
 type Owner uint64
 

@@ -80,10 +80,7 @@ func (r *recentBatchCollector) addBatch(h *protocol.RecordBatch) {
 	if p.batchCount > 0 && protocol.IncrementSequence(p.lastSequence(), 1) != h.BaseSequence {
 		p.batchCount, p.oldestBatch = 0, 0
 	}
-	p.addBatch(batchMetadata{
-		lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp,
-		lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta,
-	})
+	p.addBatch(metadataOf(h))
 }
 
 // applyToProducers gives each producer the gathered batches, if the last of them is the batch that the snapshot has.

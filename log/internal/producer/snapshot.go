@@ -177,7 +177,19 @@ func (m *StateManager) InstallSnapshot(offset int64, entries []SnapshotEntry, li
 
 // ReadSnapshot returns the entries of the snapshot file at offset. It does not change the state.
 func (m *StateManager) ReadSnapshot(offset int64) ([]SnapshotEntry, error) {
-	return readProducerSnapshot(m.fs, m.snapshotPath(offset))
+	path := m.snapshotPath(offset)
+	b, err := vfs.ReadFile(m.fs, path, snapshotMaxFileSize)
+	if vfs.IsUnreadable(err) {
+		return nil, fmt.Errorf("%w: %s", ErrCorruptSnapshot, err.Error())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read producer snapshot: %w", err)
+	}
+	entries, err := ParseSnapshot(b)
+	if err != nil {
+		return nil, fmt.Errorf("read producer snapshot %s: %w", path, err)
+	}
+	return entries, nil
 }
 
 // AddSnapshot adds an offset to the list of snapshots. Callers do that before they write the file, because a failed write may leave a
@@ -278,7 +290,7 @@ func (m *StateManager) loadNewestSnapshot(logStartOffset, below int64, limit His
 			return nil
 		}
 		offset := m.snapshots[i-1]
-		entries, err := readProducerSnapshot(m.fs, m.snapshotPath(offset))
+		entries, err := m.ReadSnapshot(offset)
 		if err == nil {
 			m.load(offset, entries, limit)
 			m.lastSnapshotOffset, m.endOffset = offset, offset
@@ -292,21 +304,6 @@ func (m *StateManager) loadNewestSnapshot(logStartOffset, below int64, limit His
 			return err
 		}
 	}
-}
-
-func readProducerSnapshot(fsys vfs.FS, path string) ([]SnapshotEntry, error) {
-	b, err := vfs.ReadFile(fsys, path, snapshotMaxFileSize)
-	if vfs.IsUnreadable(err) {
-		return nil, fmt.Errorf("%w: %s", ErrCorruptSnapshot, err.Error())
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read producer snapshot: %w", err)
-	}
-	entries, err := ParseSnapshot(b)
-	if err != nil {
-		return nil, fmt.Errorf("read producer snapshot %s: %w", path, err)
-	}
-	return entries, nil
 }
 
 // load adds the producers of the snapshot at offset to the state. A snapshot can hold very many producers that have expired since it was

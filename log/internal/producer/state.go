@@ -130,6 +130,10 @@ type batchMetadata struct {
 	offsetDelta  int32
 }
 
+func metadataOf(h *protocol.RecordBatch) batchMetadata {
+	return batchMetadata{lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp, lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta}
+}
+
 func (b batchMetadata) firstOffset() int64 { return b.lastOffset - int64(b.offsetDelta) }
 
 func (b batchMetadata) firstSequence() int32 {
@@ -390,10 +394,7 @@ func (m *StateManager) prepareData(origin Origin, h *protocol.RecordBatch, p *pe
 		}
 	}
 	p.next.setEpoch(h.ProducerEpoch)
-	p.next.addBatch(batchMetadata{
-		lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp,
-		lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta,
-	})
+	p.next.addBatch(metadataOf(h))
 	p.next.lastTimestamp = h.MaxTimestamp
 	switch {
 	case p.next.txnFirstOffset >= 0 && !h.IsTransactional():
@@ -419,7 +420,7 @@ func (m *StateManager) checkEpoch(origin Origin, h *protocol.RecordBatch, p *pen
 
 // checkSequence accepts the sequence that follows the producer's last one, and sequence 0 in a new epoch. It accepts any sequence
 // from an unknown producer, because the partition may have forgotten that producer's earlier batches. For such a producer,
-// Log.checkFirstBatchLocked keeps the batches in order.
+// package replica keeps the batches in order.
 func (m *StateManager) checkSequence(h *protocol.RecordBatch, p *pendingProducer) error {
 	if h.ProducerEpoch != p.next.epoch {
 		if h.BaseSequence != 0 && p.next.epoch != -1 {
@@ -467,7 +468,7 @@ func (m *StateManager) prepareMarker(origin Origin, h *protocol.RecordBatch, mar
 	return nil
 }
 
-// SetArrival notes when the prepared batches have arrived. It calls now only if there are any.
+// SetArrival records when the prepared batches have arrived. It calls now only if there are any.
 func (m *StateManager) SetArrival(now func() time.Time) {
 	if m.table == nil || len(m.table.pending) == 0 {
 		return

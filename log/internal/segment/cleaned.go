@@ -64,6 +64,7 @@ func (set *Set) RemoveCleanedFiles() error {
 	return nil
 }
 
+// Path returns the present path of one of the segment's files.
 func (c *Cleaned) Path(suffix string) string {
 	return c.Segment.Path(c.dir, suffix) + CleanedSuffix
 }
@@ -79,8 +80,10 @@ func (c *Cleaned) Remove(suffix string) error {
 	return nil
 }
 
+// Size returns the number of bytes that have been appended.
 func (c *Cleaned) Size() int64 { return c.Segment.Size.Load() }
 
+// AppendAbortedTxn adds an entry to the segment's transaction index.
 func (c *Cleaned) AppendAbortedTxn(t index.AbortedTxn) error {
 	x := c.Segment.TxnIndex.Load()
 	if x == nil {
@@ -115,6 +118,7 @@ func (c *Cleaned) AppendBatches(lastOffset int64, batches []byte) error {
 	return nil
 }
 
+// Seal completes and syncs the files, and sets their modification time.
 func (c *Cleaned) Seal(modified time.Time) error {
 	c.indexes.MaybeAppendTimeEntry(c.Segment)
 	if err := errors.Join(c.indexes.Offsets.Write(), c.indexes.Times.Write(), vfs.SyncFile(c.File)); err != nil {
@@ -133,6 +137,7 @@ func (c *Cleaned) Seal(modified time.Time) error {
 	return nil
 }
 
+// Discard closes and removes the files. It does nothing after [Cleaned.OpenLocked].
 func (c *Cleaned) Discard() error {
 	if c.File == nil {
 		return nil
@@ -146,8 +151,8 @@ func (c *Cleaned) Discard() error {
 // OpenLocked hands the open file over to the new segment, so that readers do not need the final names of its files yet. The segment stays open
 // until the caller calls [Handle.AllowEviction].
 func (c *Cleaned) OpenLocked() *Handle {
-	l, s := c.set, c.Segment
-	o := &Handle{set: l, Segment: s, File: newOpenFile(c.File, &l.endCopies), Path: s.Path(l.Dir(), LogSuffix)}
+	set, s := c.set, c.Segment
+	o := &Handle{set: set, Segment: s, File: newOpenFile(c.File, &set.endCopies), Path: s.Path(set.Dir(), LogSuffix)}
 	o.used.Store(true)
 	s.Open.Store(o)
 	c.File = nil

@@ -16,7 +16,7 @@ import (
 type Config struct {
 	SegmentSize   int64         // segment.bytes
 	SegmentAge    time.Duration // segment.ms
-	SegmentJitter time.Duration // Segment.Jitter.ms
+	SegmentJitter time.Duration // segment.jitter.ms
 	MaxIndexSize  int64         // segment.index.bytes
 	IndexInterval int64         // index.interval.bytes: bytes between two index entries
 

@@ -3,7 +3,7 @@ package segment
 import "github.com/barnabas-broker/barnabas/protocol"
 
 // An empty batch has offsets and no records. Compaction leaves one for the last batch of a producer, a mirror writes one at the end of
-// a hole, and an accepted loss at the end of a log gets a [LossBatch]. Replicas need these batches, and some consumers cannot read them.
+// a gap, and an accepted loss at the end of a log gets a [LossBatch]. Replicas need these batches, and some consumers cannot read them.
 
 // MarkEmptyBatch is called for each empty batch that this process appends or verifies, before a read can return it. So most reads know
 // without a look at their batches that none of them is empty.
@@ -19,7 +19,7 @@ func (set *Set) MayHaveEmptyBatches(offset int64) bool {
 }
 
 // SeparateEmptyBatches shortens a region to its last leading empty batch, or else to the batches up to its first empty one. It lowers
-// NextOffset, the offset after the region, to match.
+// nextOffset, the offset after the region, to match.
 func SeparateEmptyBatches(region *Region, nextOffset *int64) (isEmpty bool) {
 	if region.size == 0 {
 		return false

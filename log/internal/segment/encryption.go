@@ -91,15 +91,15 @@ func (r *Region) AppendOpened(dst []byte) ([]byte, error) {
 	if err != nil || r.encrypted == nil {
 		return stored, err
 	}
-	l := r.encrypted.set
-	cfg := l.Config()
+	set := r.encrypted.set
+	cfg := set.Config()
 	for dst, stored = stored[:len(dst)], stored[len(dst):]; len(stored) > 0; {
 		_, _, size, err := protocol.PeekBatch(stored)
 		if err == nil && size > len(stored) {
 			err = protocol.ErrBatchTruncated
 		}
 		if err == nil {
-			dst, err = cfg.AppendOpened(dst, stored[:size], l.Partition.Partition)
+			dst, err = cfg.AppendOpened(dst, stored[:size], set.Partition.Partition)
 		}
 		if err != nil {
 			pos := r.pos + r.size - int64(len(stored))

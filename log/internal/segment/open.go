@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"sync"
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
@@ -19,13 +20,13 @@ type Handle struct {
 	File    *OpenFile
 	Path    string      // path of the .log file when it was opened, for messages
 	used    atomic.Bool // used since the segment cache last cleared this flag
-	doubted atomic.Bool // a reader has asked for new indexes, see index_rebuild.go
+	doubted atomic.Bool // a reader has asked for new indexes, see doubtIndexes
 
 	// Indexes is set only for the active segment, once something has been appended. It is nil if the index files are
 	// complete.
 	Indexes atomic.Pointer[Indexes]
 
-	Cache index.Cache // caches parts of the offset index file; used while the field indexes is nil
+	Cache index.Cache // caches parts of the offset index file; used while Indexes is nil
 
 	// limits caches the file positions of the high watermark and the last stable offset, from the last time that each was
 	// looked up in this segment.
@@ -39,7 +40,7 @@ type Handle struct {
 // log asks for exactly such an offset, so its file position is found without the index and without a scan. Only appends add
 // entries. Readers need no lock.
 type recentEnds struct {
-	next int // the oldest element; guarded by replay.Limit.mu
+	next int // the oldest element; guarded by the log's lock
 	ends [8]offsetPosition
 }
 
@@ -103,6 +104,26 @@ func (o *Handle) LookupPosition(pos int64) (index.Entry, int, error) {
 	return o.lookup(pos, true)
 }
 
+// LookupTime finds the last time index entry whose timestamp is not above timestamp.
+func (o *Handle) LookupTime(timestamp int64) (index.Entry, int, error) {
+	if x := o.Indexes.Load(); x != nil {
+		return o.ignoreUnreadableIndex(x.Times.Lookup(timestamp, false))
+	}
+	var once index.Cache
+	path := func() string { return o.Segment.Path(o.set.Dir(), TimeIndexSuffix) }
+	e, slot, err := once.Lookup(o.set.FS, path, index.TimeEntrySize, timestamp, false)
+	if o.Segment.Gone.Load() {
+		return e, slot, ErrGone
+	}
+	if slot < 0 && err == nil && o.Segment.MaxTimestamp.Load() >= 0 {
+		// A complete time index has at least the entry for the segment's largest timestamp.
+		if _, last, err := once.Lookup(o.set.FS, path, index.TimeEntrySize, math.MaxInt64-1, false); last < 0 && err == nil {
+			o.doubtIndexes("the time index is empty or missing")
+		}
+	}
+	return o.ignoreUnreadableIndex(e, slot, err)
+}
+
 func (o *Handle) lookup(target int64, byValue bool) (index.Entry, int, error) {
 	if x := o.Indexes.Load(); x != nil {
 		return o.ignoreUnreadableIndex(x.Offsets.Lookup(target, byValue))
@@ -145,26 +166,6 @@ func (o *Handle) SeekScannerToOffset(scan *Scanner, offset, end int64) error {
 
 // ErrGone says that a segment was deleted or replaced. Readers retry with the new segment list.
 var ErrGone = fmt.Errorf("the segment is gone: %w", os.ErrNotExist)
-
-// LookupTime finds the last time index entry whose timestamp is not above timestamp.
-func (o *Handle) LookupTime(timestamp int64) (index.Entry, int, error) {
-	if x := o.Indexes.Load(); x != nil {
-		return o.ignoreUnreadableIndex(x.Times.Lookup(timestamp, false))
-	}
-	var once index.Cache
-	path := func() string { return o.Segment.Path(o.set.Dir(), TimeIndexSuffix) }
-	e, slot, err := once.Lookup(o.set.FS, path, index.TimeEntrySize, timestamp, false)
-	if o.Segment.Gone.Load() {
-		return e, slot, ErrGone
-	}
-	if slot < 0 && err == nil && o.Segment.MaxTimestamp.Load() >= 0 {
-		// A complete time index has at least the entry for the segment's largest timestamp.
-		if _, last, err := once.Lookup(o.set.FS, path, index.TimeEntrySize, math.MaxInt64-1, false); last < 0 && err == nil {
-			o.doubtIndexes("the time index is empty or missing")
-		}
-	}
-	return o.ignoreUnreadableIndex(e, slot, err)
-}
 
 // doubtIndexes asks for new indexes, once for each time that the segment is opened. It may be called with or without the log's lock.
 func (o *Handle) doubtIndexes(cause string) {
@@ -216,7 +217,7 @@ func (set *Set) Acquire(s *Segment, create bool) (*Handle, error) {
 	}
 }
 
-// Handle opens the segment's file. It returns nil if another goroutine has opened it since the caller checked.
+// openFile opens the segment's file. It returns nil if another goroutine has opened it since the caller checked.
 func (set *Set) openFile(s *Segment, create bool) (*Handle, error) {
 	set.OpenMu.Lock()
 	defer set.OpenMu.Unlock()
@@ -246,7 +247,7 @@ func (set *Set) openFile(s *Segment, create bool) (*Handle, error) {
 }
 
 // replaceRemovedSegment is [Set.Acquire] for a segment whose file was removed while it was closed. It puts an empty file in its
-// place, and notes its offsets as damaged. The log would otherwise go offline, and get no repair. cause is the error of opening the file.
+// place, and lists its offsets as damaged. The log would otherwise go offline, and get no repair. cause is the error of opening the file.
 func (set *Set) replaceRemovedSegment(s *Segment, cause error) (*Handle, error) {
 	_, end, _, err := set.boundsOf(s)
 	if err != nil {
@@ -294,4 +295,127 @@ func (o *Handle) WriteIndexes() error {
 		return nil
 	}
 	return errors.Join(x.Times.Write(), x.Offsets.Write())
+}
+
+const (
+	maxOpenSegments = 8192
+	// memoryPerOpenSegment is how much of the node's memory limit allows one open segment. With it, the kernel's share is below 3%.
+	memoryPerOpenSegment = 112 << 10
+	// AssumedOpenFileLimit stands for the limit on systems that do not report one.
+	AssumedOpenFileLimit = 1024
+)
+
+// OpenLimit returns how many segments a node may keep open. Half of its descriptors are left for connections.
+//
+// For an open segment, the kernel keeps about 3 KB: the file, and the inodes and names of the file and its directory. That counts
+// against the limit of a container, and cannot be reclaimed. So a small node keeps fewer segments open. Otherwise they would fill the
+// tenth of the container that the node's own limit leaves free, and the kernel would kill the process.
+func OpenLimit(descriptors uint64, memoryLimitBytes int64) int {
+	return int(max(1, min(descriptors/2, uint64(memoryLimitBytes/memoryPerOpenSegment), maxOpenSegments)))
+}
+
+// segmentCache limits the number of open segments in all logs of a manager. It chooses the segment to close with the clock
+// algorithm. Each use marks a segment. When too many are open, a cursor (the hand) moves around the open segments and clears
+// their marks. It closes the first segment that has no mark. A segment whose log is locked at that moment, for example by an
+// append, is skipped, so the limit can be exceeded by the number of such segments.
+type segmentCache struct {
+	max int
+
+	mu   sync.Mutex
+	open []*Handle // in no order
+	at   map[*Handle]int
+	hand int
+}
+
+// add registers a segment that has just been opened. It may close another segment, so the caller must not hold the OpenMu
+// of any log. The caller may hold the Mu of its own log.
+func (c *segmentCache) add(o *Handle) {
+	c.mu.Lock()
+	c.at[o] = len(c.open)
+	c.open = append(c.open, o)
+	c.mu.Unlock()
+	for tries := 0; tries < 2*c.max; {
+		victim, n := c.pickToEvict(o)
+		if victim == nil {
+			return
+		}
+		if victim.set.TryEvictSegment(victim) {
+			return
+		}
+		tries += n
+	}
+}
+
+// remove unregisters a segment. It does nothing if the segment has already been removed.
+func (c *segmentCache) remove(o *Handle) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i, ok := c.at[o]
+	if !ok {
+		return
+	}
+	last := len(c.open) - 1
+	c.open[i] = c.open[last]
+	c.at[c.open[i]] = i
+	c.open[last] = nil
+	c.open = c.open[:last]
+	delete(c.at, o)
+}
+
+// pickToEvict returns a segment to close if too many are open, and otherwise nil. It never returns its argument, the segment that has just
+// been opened. n is the number of segments examined.
+func (c *segmentCache) pickToEvict(but *Handle) (o *Handle, n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.open) <= c.max {
+		return nil, 0
+	}
+	for n = 1; n <= 2*len(c.open); n++ {
+		c.hand++
+		if c.hand >= len(c.open) {
+			c.hand = 0
+		}
+		if o := c.open[c.hand]; o != but && !o.used.Swap(false) {
+			return o, n
+		}
+	}
+	return nil, n
+}
+
+// idleSegments returns the open segments that have not been used since the last call, or since
+// the clock hand passed.
+func (c *segmentCache) idleSegments() []*Handle {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var idle []*Handle
+	for _, o := range c.open {
+		if !o.used.Swap(false) {
+			idle = append(idle, o)
+		}
+	}
+	return idle
+}
+
+// TryEvictSegment closes a segment for the cache and reports whether it did. It must not wait for the log's lock: its caller has
+// just opened another segment and may hold the lock of that segment's log.
+func (set *Set) TryEvictSegment(o *Handle) bool {
+	if !set.Mu.TryLock() {
+		return false
+	}
+	defer set.Mu.Unlock()
+	if o.Segment.Open.Load() != o {
+		set.cache.remove(o)
+		return false
+	}
+	if err := set.CloseSegmentLocked(o.Segment); err != nil {
+		_ = set.Fail("close a segment", err)
+	}
+	return true
+}
+
+// CloseIdle closes the segments that have not been used since its last call.
+func (shared *Shared) CloseIdle() {
+	for _, o := range shared.cache.idleSegments() {
+		o.set.TryEvictSegment(o)
+	}
 }

@@ -31,7 +31,7 @@ const (
 	OpenedSizes sizeRule = true  // the decrypted size, which a client gets
 )
 
-// ReaderView is the state of the log at the moment a lock-free read began. See changedSince.
+// ReaderView is the state of the log at the moment a lock-free read began. A reader compares it with the log afterwards.
 type ReaderView struct {
 	Segments    *List
 	Truncations uint32
@@ -40,6 +40,7 @@ type ReaderView struct {
 	Truncating bool
 }
 
+// CaptureReaderView is called before a read loads anything else of the log.
 func (set *Set) CaptureReaderView() ReaderView {
 	return ReaderView{Segments: set.segments.Load(), Truncations: set.Truncations.Load(), Truncating: set.Truncating.Load()}
 }
@@ -51,7 +52,7 @@ type Read struct {
 	Limit   int64 // the offset at which the readable batches end
 	segment *Segment
 	size    int64 // of the segment
-	limited bool  // limit is inside this segment or at its end, and below the log end offset
+	limited bool  // Limit is inside this segment or at its end, and below the log end offset
 
 	// end is the file position at which the readable batches end. Only readTrusted uses it.
 	end    int64
@@ -62,7 +63,7 @@ type Read struct {
 	FirstTooBig bool
 }
 
-// RunOnSegments reads from the first segment that has a batch at or after r.offset, and returns its index. That is usually the
+// RunOnSegments reads from the first segment that has a batch at or after r.Offset, and returns its index. That is usually the
 // segment that would hold the offset, but compaction may have removed the last batches of that segment.
 func (r *Read) RunOnSegments(segments List, logEndOffset, activeSize int64) (int, error) {
 	if r.Offset >= r.Limit {
@@ -91,7 +92,7 @@ func (r *Read) RunOnSegments(segments List, logEndOffset, activeSize int64) (int
 	return 0, nil
 }
 
-// run sets r.region to the batches at or after r.offset in the segment, if there are any.
+// run sets r.Region to the batches at or after r.Offset in the segment, if there are any.
 func (r *Read) run() error {
 	period := r.Set.Period()
 	if !r.TrustsNothing {
@@ -109,14 +110,11 @@ func (r *Read) run() error {
 // readAndVerify reads and verifies as many batches as fit. Behind the first batch it just stops at anything doubtful, which the next
 // read then examines.
 func (r *Read) readAndVerify(period int64) error {
-	v, err := r.Set.OpenVerifier(r.segment)
+	v, err := r.Set.OpenVerifierAt(r.segment, r.Offset)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if err := v.SeekOffset(r.Offset); err != nil {
-		return err
-	}
 	if found, err := v.Advance(r.Offset); !found || v.Header.LastOffset >= r.Limit {
 		return err
 	}
@@ -158,23 +156,21 @@ func (r *Read) readAndVerify(period int64) error {
 }
 
 // readTrusted finds the region by the index and a few headers, without reading the records. It reports false if the region is not
-// trusted, or if no batch contains r.offset.
+// trusted, or if no batch contains r.Offset.
 func (r *Read) readTrusted(period int64) bool {
-	l := r.Set
 	writtenFrom := r.segment.Written.TrustedFrom(period)
 	if o := r.segment.Open.Load(); writtenFrom >= r.size && (o == nil || o.checked.Load() == nil) {
 		return false
 	}
-	o, err := l.Acquire(r.segment, false)
+	scan, err := r.Set.OpenScanner(r.segment)
 	if err != nil {
 		return false
 	}
-	defer o.File.Release()
-	scan := PooledScanner()
 	defer scan.Release()
+	o := scan.Open
 	r.end = r.size
 	if r.limited {
-		if r.end, err = cachedLimitPosition(o, scan, r.Limit, r.size, int(r.UpTo)&1); err != nil {
+		if r.end, err = cachedLimitPosition(scan, r.Limit, r.size, int(r.UpTo)&1); err != nil {
 			return false
 		}
 	}
@@ -191,7 +187,7 @@ func (r *Read) readTrusted(period int64) bool {
 		return false
 	}
 	first := scan.Header
-	// The header behind the region gives r.nextOffset, so the batch there must be trusted too.
+	// The header behind the region gives r.NextOffset, so the batch there must be trusted too.
 	isTrusted := func(end int64) bool {
 		return first.Pos >= writtenFrom || o.checked.Load().covers(period, ByteRange{first.Pos, min(end+1, r.size)})
 	}
@@ -199,13 +195,13 @@ func (r *Read) readTrusted(period int64) bool {
 		return false
 	}
 	size := r.end - first.Pos
-	fitsOpened := l.Config().Cipher != nil && r.Sizes == OpenedSizes && first.OpenedSize() <= r.MaxBytes
+	fitsOpened := r.Set.Config().Cipher != nil && r.Sizes == OpenedSizes && first.OpenedSize() <= r.MaxBytes
 	switch {
 	case size <= r.MaxBytes:
 	case fitsOpened:
 		size = r.openedBatchesSize(scan)
 	default:
-		size, err = r.wholeBatchesSize(o, scan, first)
+		size, err = r.wholeBatchesSize(scan, first)
 	}
 	if err != nil || !isTrusted(first.Pos+size) {
 		return false
@@ -216,7 +212,7 @@ func (r *Read) readTrusted(period int64) bool {
 
 // wholeBatchesSize returns the total size of the whole batches that fit into MaxBytes, starting with the batch first. If that batch
 // alone is too large, it returns its full size when MinOneBatch is set, and otherwise MaxBytes.
-func (r *Read) wholeBatchesSize(o *Handle, scan *Scanner, first Header) (int64, error) {
+func (r *Read) wholeBatchesSize(scan *Scanner, first Header) (int64, error) {
 	if first.Size > r.MaxBytes {
 		r.NextOffset = first.LastOffset + 1
 		if r.MinOneBatch {
@@ -229,28 +225,39 @@ func (r *Read) wholeBatchesSize(o *Handle, scan *Scanner, first Header) (int64, 
 	// Use the offset index to skip ahead to near the size limit, unless only a short scan is needed anyway.
 	limit := first.Pos + r.MaxBytes
 	if limit-first.End() > ScanWindow {
-		e, _, err := o.LookupPosition(limit)
+		e, _, err := scan.Open.LookupPosition(limit)
 		if err != nil {
 			return 0, err
 		}
 		if int64(e.Value) > first.End() {
-			scan.Reset(o.File.Raw, o.Path, int64(e.Value), r.end)
+			scan.Restart(int64(e.Value), r.end)
 			scan.Header.Size = first.Size // hint for the scanner: neighboring batches tend to have similar sizes
 		}
 	}
-	pos, nextOffset, ok, err := scan.findBatchPastLimit(limit)
+	pos, err := r.findBatchPastLimit(scan, limit)
 	if err != nil && scan.start > first.Pos {
 		// The index may be wrong, so scan again from the first batch.
-		scan.Reset(o.File.Raw, o.Path, first.Pos, r.end)
-		pos, nextOffset, ok, err = scan.findBatchPastLimit(limit)
+		scan.Restart(first.Pos, r.end)
+		pos, err = r.findBatchPastLimit(scan, limit)
 	}
 	if err != nil {
 		return 0, err
 	}
-	if ok {
-		r.NextOffset = nextOffset
-	}
 	return pos - first.Pos, nil
+}
+
+// findBatchPastLimit scans to the first batch that extends beyond the file position limit. It returns the position of that batch, and
+// lowers r.NextOffset to its base offset. Without such a batch, it returns the end of the scan.
+func (r *Read) findBatchPastLimit(scan *Scanner, limit int64) (int64, error) {
+	for {
+		if more, err := scan.Scan(); !more {
+			return scan.End, err
+		}
+		if scan.Header.End() > limit {
+			r.NextOffset = scan.Header.BaseOffset
+			return scan.Header.Pos, nil
+		}
+	}
 }
 
 // openedBatchesSize returns the stored size of the batches whose decrypted sizes fit into MaxBytes. The scanner must be at the
@@ -274,9 +281,10 @@ func (r *Read) openedBatchesSize(scan *Scanner) (size int64) {
 }
 
 // cachedLimitPosition returns the file position of the first batch whose last offset is at or above limit, or end if there is no
-// such batch. Many reads have the same limit, so the last result is cached in o.limits[slot]. Slot 0 is for the high watermark,
+// such batch. Many reads have the same limit, so the last result is cached in Handle.limits[slot]. Slot 0 is for the high watermark,
 // and slot 1 for the last stable offset. A negative slot bypasses that cache.
-func cachedLimitPosition(o *Handle, scan *Scanner, limit, end int64, slot int) (int64, error) {
+func cachedLimitPosition(scan *Scanner, limit, end int64, slot int) (int64, error) {
+	o := scan.Open
 	if pos, ok := o.ends.positionOf(limit); ok && pos <= end {
 		return pos, nil
 	}
@@ -307,12 +315,10 @@ func (set *Set) PositionOf(s *Segment, offset, size int64, slot int) (int64, err
 	if size == 0 || offset <= s.BaseOffset {
 		return 0, nil
 	}
-	o, err := set.Acquire(s, false)
+	scan, err := set.OpenScanner(s)
 	if err != nil {
 		return 0, err
 	}
-	defer o.File.Release()
-	scan := PooledScanner()
 	defer scan.Release()
-	return cachedLimitPosition(o, scan, offset, size, slot)
+	return cachedLimitPosition(scan, offset, size, slot)
 }

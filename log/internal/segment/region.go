@@ -50,7 +50,7 @@ func (r *Region) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // distrustOnFailure takes the result of a read of the region. A region may have been trusted without a read (see trust.go). If the disk then cannot
-// deliver it, the reader gets an error that it retries, and the next read verifies these batches and notes their damage. Otherwise that read
+// deliver it, the reader gets an error that it retries, and the next read verifies these batches and lists their damage. Otherwise that read
 // would return the same region.
 func (r *Region) distrustOnFailure(err error) error {
 	isShort := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, ErrShortRegion)
@@ -95,8 +95,8 @@ type OpenFile struct {
 	distrustedEnd atomic.Int64 // see Region.distrustOnFailure
 }
 
-func newOpenFile(f vfs.File, tailCopies *atomic.Int32) *OpenFile {
-	o := &OpenFile{Raw: f, lastBytes: endcopy.New(tailCopies)}
+func newOpenFile(f vfs.File, endCopies *atomic.Int32) *OpenFile {
+	o := &OpenFile{Raw: f, lastBytes: endcopy.New(endCopies)}
 	o.refs.Store(1)
 	return o
 }
@@ -129,6 +129,7 @@ func (o *OpenFile) releaseChecked() error {
 	return nil
 }
 
+// ErrShortRegion says that a read has reached the end of a segment's file too early.
 var ErrShortRegion = errors.New("the file is shorter than its batches")
 
 // readRange implements io.ReaderAt for the size bytes of the file that begin at pos. off is relative to pos.

@@ -23,6 +23,7 @@ type Header struct {
 	isSealed   bool
 }
 
+// End returns the position behind the batch.
 func (h *Header) End() int64 { return h.Pos + h.Size }
 
 // OpenedSize returns the size of the batch as a client gets it, that is, after decryption.
@@ -32,6 +33,8 @@ func (h *Header) OpenedSize() int64 {
 	}
 	return h.Size
 }
+
+func (h *Header) isEmpty() bool { return h.Magic >= 2 && h.OpenedSize() == protocol.BatchOverhead }
 
 // HeaderPeekSize is how many bytes of a batch ParseHeader needs, unless the batch is shorter.
 const (
@@ -54,6 +57,22 @@ func (e *CorruptBatchError) Error() string {
 
 // Unwrap returns CORRUPT_MESSAGE and the cause.
 func (e *CorruptBatchError) Unwrap() []error { return []error{protocol.ErrCorruptMessage, e.Err} }
+
+// IsCorruptBatch reports whether an error is or wraps a [CorruptBatchError].
+func IsCorruptBatch(err error) bool { return errors.As(err, new(*CorruptBatchError)) }
+
+// ErrBatchOffsets says that the offsets of a batch do not fit its place in the segment.
+var ErrBatchOffsets = errors.New("the batch has impossible offsets")
+
+// ErrUnreadable is the cause of a [CorruptBatchError] if the read of the batch has failed.
+var ErrUnreadable = errors.New("the disk cannot read the data")
+
+// OffsetConflictError returns the error for a batch whose offsets contradict another offset. The string argument describes that
+// other offset, as in "the next segment begins at".
+func OffsetConflictError(path string, h *Header, but string, offset int64) error {
+	err := fmt.Errorf("%w: %d to %d, but %s %d", ErrBatchOffsets, h.BaseOffset, h.LastOffset, but, offset)
+	return &CorruptBatchError{Path: path, Pos: h.Pos, Err: err}
+}
 
 // ParseHeader parses the header at the start of b. pos is the position of b in its file. b holds HeaderPeekSize
 // bytes, or fewer at the end of the file.
@@ -107,7 +126,7 @@ type Scanner struct {
 	filled int
 	Whole  bool // the caller reads whole batches, not only their headers
 	Header Header
-	Batch  protocol.RecordBatch // the whole header, if header.magic is 2
+	Batch  protocol.RecordBatch // the whole header, if Header.Magic is 2
 }
 
 // Reset starts a new scan of a file from pos to end. A batch must begin at pos.
@@ -243,8 +262,7 @@ func (s *Scanner) PeekHeader(pos int64) ([]byte, error) {
 // AdvanceToOffset advances to the first batch whose last offset is at or above offset, and reports whether there is one.
 func (s *Scanner) AdvanceToOffset(offset int64) (bool, error) {
 	for {
-		ok, err := s.Scan()
-		if !ok || err != nil {
+		if ok, err := s.Scan(); !ok {
 			return false, err
 		}
 		if s.Header.LastOffset >= offset {
@@ -252,42 +270,6 @@ func (s *Scanner) AdvanceToOffset(offset int64) (bool, error) {
 		}
 	}
 }
-
-// findBatchPastLimit scans to the first batch that extends beyond the file position limit, and returns its position and base offset.
-// ok is false if the scan reached the end of the file without finding such a batch.
-func (s *Scanner) findBatchPastLimit(limit int64) (pos, nextOffset int64, ok bool, err error) {
-	for {
-		more, err := s.Scan()
-		if err != nil {
-			return 0, 0, false, err
-		}
-		if !more {
-			return s.End, 0, false, nil
-		}
-		if s.Header.End() > limit {
-			return s.Header.Pos, s.Header.BaseOffset, true, nil
-		}
-	}
-}
-
-// IsCorruptBatch reports whether an error is or wraps a [CorruptBatchError].
-func IsCorruptBatch(err error) bool { return errors.As(err, new(*CorruptBatchError)) }
-
-// ErrBatchOffsets says that the offsets of a batch do not fit its place in the segment.
-var ErrBatchOffsets = errors.New("the batch has impossible offsets")
-
-// OffsetConflictError returns the error for a batch whose offsets contradict another offset. The string argument describes that
-// other offset, as in "the next segment begins at".
-func OffsetConflictError(path string, h *Header, but string, offset int64) error {
-	err := fmt.Errorf("%w: %d to %d, but %s %d", ErrBatchOffsets, h.BaseOffset, h.LastOffset, but, offset)
-	return &CorruptBatchError{Path: path, Pos: h.Pos, Err: err}
-}
-
-var ErrFound = errors.New("found")
-
-func (h *Header) isEmpty() bool { return h.Magic >= 2 && h.OpenedSize() == protocol.BatchOverhead }
-
-var ErrUnreadable = errors.New("the disk cannot read the data")
 
 // readBatchBytes fills b from the position pos of a segment's file, and returns how many bytes it has got. If the file is too short for
 // the first least bytes, or if they are unreadable, the error is a [CorruptBatchError].
@@ -305,4 +287,36 @@ func readBatchBytes(f vfs.File, path string, b []byte, pos int64, least int) (in
 		return n, &CorruptBatchError{Path: path, Pos: pos, Err: ErrUnreadable}
 	}
 	return n, err
+}
+
+// maxShiftedBatches is how many neighbors with wrong base offsets are told from batches that follow a gap. It bounds the cost of a gap.
+const maxShiftedBatches = 4
+
+// EndOfShiftedBatches is for a batch h that should begin at the offset next, and does not, or is damaged. No checksum covers a base offset,
+// and two wrong ones can confirm each other. But if a later batch begins exactly where it would if the batches from h on had no gap, then
+// those batches have the offsets in between, whatever their headers say. An intact log with gaps has no such batch.
+//
+// It returns the header of that batch. headerAt returns false if a position has no header.
+func EndOfShiftedBatches(h Header, next int64, headerAt func(pos int64) (Header, bool)) (Header, bool) {
+	for range maxShiftedBatches {
+		next += h.LastOffset - h.BaseOffset + 1
+		var ok bool
+		if h, ok = headerAt(h.End()); !ok || h.BaseOffset == next {
+			return h, ok
+		}
+	}
+	return Header{}, false
+}
+
+// HeaderAhead is for a look ahead, which leaves errors to the scan.
+func (s *Scanner) HeaderAhead(pos int64) (Header, bool) {
+	if pos >= s.End {
+		return Header{}, false
+	}
+	b, err := s.PeekHeader(pos)
+	if err != nil {
+		return Header{}, false
+	}
+	h, err := ParseHeader(b, pos)
+	return h, err == nil
 }

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sort"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -25,13 +28,16 @@ const (
 	SwapSuffix     = ".swap"
 )
 
+// Suffixes lists those of a segment's four files, beginning with that of its batches.
+var Suffixes = []string{LogSuffix, IndexSuffix, TimeIndexSuffix, TxnIndexSuffix}
+
 const (
 	NoTimestamp      = -1
 	TimestampUnknown = -2 // must be looked up in a file first
 )
 
 // Segment is one .log file with consecutive batches, and its indexes. While a segment is not in use, only this struct is in
-// memory. The open file and the index entries are in an [Handle].
+// memory. The open file and the index entries are in a [Handle].
 type Segment struct {
 	BaseOffset int64
 
@@ -71,6 +77,7 @@ type Segment struct {
 	Jitter          int64 // random milliseconds that are subtracted from segment.ms
 }
 
+// New returns a segment whose size is 0 and whose timestamps are unknown. It touches no file.
 func New(baseOffset, nowMs int64) *Segment {
 	s := &Segment{BaseOffset: baseOffset, Created: nowMs, MaxTimestampOffset: baseOffset, FirstTimestamp: TimestampUnknown}
 	s.MaxTimestamp.Store(TimestampUnknown)
@@ -105,31 +112,32 @@ func FileName(baseOffset int64, suffix string) string {
 	return fmt.Sprintf("%020d%s", baseOffset, suffix)
 }
 
+// Path returns the path of one of the segment's files in the log's directory dir.
 func (s *Segment) Path(dir, suffix string) string {
 	return filepath.Join(dir, FileName(s.BaseOffset, suffix))
 }
 
 // ParseFileName reads the base offset before the first dot of a segment file's name.
 func ParseFileName(name string) (baseOffset int64, suffix string, ok bool) {
-	for i := range len(name) {
-		switch c := name[i]; {
-		case c == '.':
-			return baseOffset, name[i:], i > 0
-		case c < '0' || c > '9' || i >= 20:
-			return 0, "", false
-		case baseOffset > (1<<63-1-int64(c-'0'))/10:
-			return 0, "", false
-		default:
-			baseOffset = baseOffset*10 + int64(c-'0')
-		}
+	digits, _, hasDot := strings.Cut(name, ".")
+	base, err := strconv.ParseUint(digits, 10, 63)
+	if !hasDot || len(digits) > 20 || err != nil {
+		return 0, "", false
 	}
-	return 0, "", false
+	return int64(base), name[len(digits):], true
+}
+
+// IsSegmentName reports whether a file name is that of a segment's batches: 20 digits and ".log".
+func IsSegmentName(name string) bool {
+	base, _, ok := ParseFileName(name)
+	return ok && name == FileName(base, LogSuffix)
 }
 
 // List holds the segments of a log, oldest first. It is never empty, and its last element is the active segment. A list is
 // never changed in place, so readers can use it without a lock.
 type List []*Segment
 
+// Active returns the segment that is appended to.
 func (l List) Active() *Segment { return l[len(l)-1] }
 
 // HasBase reports whether a segment begins at offset.
@@ -140,33 +148,17 @@ func (l List) HasBase(offset int64) bool {
 
 // Floor returns the index of the segment that would hold offset, or -1 if all segments begin after offset.
 func (l List) Floor(offset int64) int {
-	low, high := 0, len(l)
-	for low < high {
-		mid := int(uint(low+high) / 2)
-		if l[mid].BaseOffset > offset {
-			high = mid
-		} else {
-			low = mid + 1
-		}
-	}
-	return low - 1
+	return sort.Search(len(l), func(i int) bool { return l[i].BaseOffset > offset }) - 1
 }
 
 // From returns the segment that would hold offset, and all later ones.
 func (l List) From(offset int64) List { return l[max(0, l.Floor(offset)):] }
 
+// Size returns the bytes of the batches in all segments.
 func (l List) Size() int64 {
 	var n int64
 	for _, s := range l {
 		n += s.Size.Load()
 	}
 	return n
-}
-
-var Suffixes = []string{LogSuffix, IndexSuffix, TimeIndexSuffix, TxnIndexSuffix}
-
-// IsSegmentName reports whether a file name is that of a segment's batches: 20 digits and ".log".
-func IsSegmentName(name string) bool {
-	base, _, ok := ParseFileName(name)
-	return ok && name == FileName(base, LogSuffix)
 }

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -20,8 +22,8 @@ import (
 //
 // and the base offset of the first segment is not above the local start offset.
 //
-// Lock order: the lock of a flush, then mu, then the lock of the directory's journal, then OpenMu, then the locks of the segment cache,
-// the syncers, the flushers and the checkpoints. A goroutine never holds the mu of two logs, unless it got the second with TryLock.
+// Lock order: the lock of a flush, then Mu, then the lock of the directory's journal, then OpenMu, then the locks of the segment cache,
+// the syncers, the flushers and the checkpoints. A goroutine never holds the Mu of two logs, unless it got the second with TryLock.
 type Set struct {
 	// Constant after Init.
 	*Shared
@@ -33,18 +35,18 @@ type Set struct {
 	// packages of the log, the caller of a method whose name ends in Locked holds it.
 	Mu sync.Mutex
 	// Missing is the number of offsets between the last batch and the log end offset. A truncation into the middle of a
-	// batch leaves such a gap. It is -1 if unknown. It is guarded by mu.
+	// batch leaves such a gap. It is -1 if unknown. It is guarded by Mu.
 	Missing int64
 
-	// Readers load the following fields without mu, so that a fetch never waits behind an append. The segments and the three offsets
-	// change only with mu held.
+	// Readers load the following fields without Mu, so that a fetch never waits behind an append. The segments and the three offsets
+	// change only with Mu held.
 	dirName                                     atomic.Pointer[string] // nil if it is the plain topic-partition name
 	config                                      atomic.Pointer[Config]
 	segments                                    atomic.Pointer[List]
 	Epochs                                      atomic.Pointer[checkpoint.EpochCache] // nil until needed
 	topicID                                     [2]atomic.Uint64
 	logStartOffset, highWatermark, logEndOffset atomic.Int64
-	emptyBatchesEnd                             atomic.Int64 // the offset after the newest empty batch that this process has seen; see empty_batches.go
+	emptyBatchesEnd                             atomic.Int64 // see MarkEmptyBatch
 	// endVersion is a sequence lock. It is odd while the log end offset and the active segment's size are being changed, so
 	// that readers can retry until they get a matching pair, see [Set.SegmentsAndEnd].
 	endVersion        atomic.Uint32
@@ -79,7 +81,7 @@ type Set struct {
 type Shared struct {
 	*datadir.Env
 	cache          *segmentCache
-	opened         time.Time    // see period
+	opened         time.Time    // see Period
 	endCopies      atomic.Int32 // see endcopy.Buffer
 	damageRecorder damageRecorder
 }
@@ -251,4 +253,41 @@ func (set *Set) EmptySegment(base, nowMs int64) *Segment {
 		s.Jitter = set.Rand(most)
 	}
 	return s
+}
+
+// SegmentOverhead is what a segment costs beside the bytes in its files: it has four files, and each takes an inode and
+// at least a block of 4 KiB.
+const SegmentOverhead = 16 << 10
+
+// Footprint returns about how many bytes the log takes on the disk. Each segment that is not empty counts with its
+// batches, its indexes, its producer snapshot and [SegmentOverhead]. Footprint takes no lock, but it reads the sizes of
+// files of segments that have changed since its last call.
+func (set *Set) Footprint() (total int64) {
+	for _, s := range set.Segments() {
+		if size := s.Size.Load(); size > 0 {
+			total += size + SegmentOverhead + set.sideFileBytes(s, size)
+		}
+	}
+	return total
+}
+
+// sideFileBytes returns the size of the indexes and the producer snapshot of a segment with size bytes of batches. The result is cached
+// until the segment shrinks, or grows by more than a sixteenth.
+func (set *Set) sideFileBytes(s *Segment, size int64) (total int64) {
+	if at := s.logBytesWhenMeasured.Load(); size >= at && size-at <= at/16 {
+		return s.sideBytes.Load()
+	}
+	for _, suffix := range [...]string{IndexSuffix, TimeIndexSuffix, TxnIndexSuffix, producer.SnapshotSuffix} {
+		info, err := set.FS.Stat(s.Path(set.Dir(), suffix))
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return s.sideBytes.Load() // the next call tries again
+		}
+		total += info.Size()
+	}
+	s.sideBytes.Store(total)
+	s.logBytesWhenMeasured.Store(size)
+	return total
 }

@@ -24,7 +24,7 @@ type recentWrites [2]offsetPosition
 
 // add is called with the log's lock held, before the append is visible.
 func (w *recentWrites) add(period, pos int64) {
-	if _, isNoted := w[period&1].load(period); !isNoted {
+	if _, isKnown := w[period&1].load(period); !isKnown {
 		w[period&1].store(period, pos)
 	}
 }

@@ -27,19 +27,19 @@ import (
 //
 // An offset gap inside a segment is no damage by itself. Compaction leaves such gaps, and followers and mirrors copy them. If
 // damage has changed a base offset in a log without gaps, the batch overlaps one of its neighbors. For a gap at the end of a
-// segment, see dense.go.
+// segment, see gaps.go.
 //
-// The verifier notes the damage that it finds, see [Set.AddDamage]. Unless OnlyFinds is set, its user must not hold the log's lock.
+// The verifier lists the damage that it finds, see [Set.AddDamage]. Unless OnlyFinds is set, its user must not hold the log's lock.
 type Verifier struct {
 	set       *Set
 	Open      *Handle
-	seen      ReaderView  // the log before size was loaded
+	seen      ReaderView  // the log before Size was loaded
 	known     *DamageList // the log's damage at that moment
 	Size      int64       // of the segment
 	endOffset int64       // base offset of the next segment, or the log end offset
 	isActive  bool
 	OpensAll  bool // also decrypt each sealed batch, which authenticates its header
-	OnlyFinds bool // note nothing, and return a DamageError for accepted losses too
+	OnlyFinds bool // list nothing, and return a DamageError for accepted losses too
 
 	ignoresEpochs bool
 	repaired      OffsetRange // see WalkIntactBatches
@@ -88,6 +88,9 @@ var (
 	verifiers  sync.Pool // of *Verifier
 )
 
+// ErrNoBatch says that no batch begins where one is expected.
+var ErrNoBatch = &CorruptBatchError{Err: protocol.ErrBatchTruncated}
+
 // OpenVerifier returns a verifier at the beginning of a segment. The caller must close it.
 func (set *Set) OpenVerifier(s *Segment) (*Verifier, error) {
 	seen, known := set.CaptureReaderView(), set.KnownDamage()
@@ -121,6 +124,7 @@ func (set *Set) OpenVerifierAt(s *Segment, offset int64) (*Verifier, error) {
 	return v, nil
 }
 
+// Close releases the segment. The verifier must not be used afterwards.
 func (v *Verifier) Close() {
 	v.Open.File.Release()
 	*v = Verifier{verifierWindow: verifierWindow{buf: v.buf}}
@@ -189,7 +193,7 @@ func (v *Verifier) ExpectsGaps(h Header) bool {
 }
 
 // Advance moves to the next intact batch that ends at or after offset, and reports whether the segment has one. That batch is then
-// v.header. If damage at or after offset comes first, the error is a [DamageError], and a further call goes on behind the damage.
+// v.Header. If damage at or after offset comes first, the error is a [DamageError], and a further call goes on behind the damage.
 // A loss that has been accepted is passed silently.
 func (v *Verifier) Advance(offset int64) (bool, error) {
 	for passed := int64(0); v.Pos < v.Size; {
@@ -228,7 +232,7 @@ func (v *Verifier) pass(h Header) {
 	v.wasEpochDisputed = v.isEpochDisputed(h)
 }
 
-// verify returns a [CorruptBatchError] if the batch at v.pos is damaged.
+// verify returns a [CorruptBatchError] if the batch at v.Pos is damaged.
 func (v *Verifier) verify(h Header, opens bool) error {
 	if err := v.verifyChecksum(h); err != nil {
 		return err
@@ -413,7 +417,7 @@ func (v *Verifier) verifyEnd(offset int64) error {
 	return v.report(Damage{From: missing.From, To: missing.To, Cause: cause, IsMissing: true}, offset)
 }
 
-// passDamage moves behind the damage at v.pos, which has caused the given error, and reports it. It returns any other error as it is.
+// passDamage moves behind the damage at v.Pos, which has caused the given error, and reports it. It returns any other error as it is.
 func (v *Verifier) passDamage(cause error, offset int64) error {
 	corrupt, isCorrupt := errors.AsType[*CorruptBatchError](cause)
 	if !isCorrupt {
@@ -513,10 +517,10 @@ func (v *Verifier) isBetweenHoles(h Header) bool {
 	return own == v.repaired || slices.Equal(intact, []OffsetRange{own})
 }
 
-// report notes damage. It returns a [DamageError] if the damage keeps a reader from reading on from offset.
+// report lists damage. It returns a [DamageError] if the damage keeps a reader from reading on from offset.
 func (v *Verifier) report(d Damage, offset int64) error {
-	l := v.set
-	d.File = v.Open.Segment.Path(l.Dir(), LogSuffix)
+	set := v.set
+	d.File = v.Open.Segment.Path(set.Dir(), LogSuffix)
 	if v.OnlyFinds {
 		if d.To <= max(offset, d.From) {
 			return nil
@@ -535,23 +539,23 @@ func (v *Verifier) report(d Damage, offset int64) error {
 	return nil
 }
 
-// addUnlessChanged notes damage, unless a truncation, compaction or a repair has changed the log during the walk. The bytes may
+// addUnlessChanged lists damage, unless a truncation, compaction or a repair has changed the log during the walk. The bytes may
 // then only have seemed to be damaged, and the caller must begin again.
 func (v *Verifier) addUnlessChanged(d Damage) error {
-	l := v.set
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	if err := l.Err(); err != nil {
+	set := v.set
+	set.Mu.Lock()
+	defer set.Mu.Unlock()
+	if err := set.Err(); err != nil {
 		return err
 	}
-	if v.seen.Truncating || v.seen.Truncations != l.Truncations.Load() || v.Open.Segment.Gone.Load() || v.known != l.KnownDamage() {
+	if v.seen.Truncating || v.seen.Truncations != set.Truncations.Load() || v.Open.Segment.Gone.Load() || v.known != set.KnownDamage() {
 		return ErrGone
 	}
 	var err error
-	if d.To > l.LocalStartOffset() {
-		err = l.AddDamage(d)
+	if d.To > set.LocalStartOffset() {
+		err = set.AddDamage(d)
 	}
-	v.known = l.KnownDamage()
+	v.known = set.KnownDamage()
 	if vfs.IsDiskError(err) {
 		return err // more than a sector has failed
 	}
@@ -590,10 +594,8 @@ func (v *Verifier) headerOrEndAt(pos int64) (Header, bool) {
 	return h, err == nil
 }
 
-var ErrNoBatch = &CorruptBatchError{Err: protocol.ErrBatchTruncated}
-
 // bytesAt returns the bytes that the window has from pos on, which are no fewer than least. If it has to read, it reads up to the
-// position wanted or v.readTo. If the file is too short or has a bad sector there, the error is a [CorruptBatchError].
+// position wanted or v.ReadTo. If the file is too short or has a bad sector there, the error is a [CorruptBatchError].
 func (v *Verifier) bytesAt(pos, least, wanted int64) ([]byte, error) {
 	for pos < v.at || pos+least > v.at+int64(len(v.buf)) {
 		end := min(max(wanted, v.ReadTo, pos+least), v.Size)

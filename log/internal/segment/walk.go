@@ -10,16 +10,13 @@ func (set *Set) ScanSegment(s *Segment, offset int64, see func(*Scanner) error) 
 	if s.Size.Load() == 0 {
 		return nil
 	}
-	o, err := set.Acquire(s, false)
+	scan, err := set.OpenLongScanner(s)
 	if err != nil {
 		return err
 	}
-	defer o.File.Release()
-	scan := PooledLongScanner()
 	defer scan.Release()
-	scan.Reset(o.File.Raw, o.Path, 0, s.Size.Load())
 	if offset > s.BaseOffset {
-		err = o.SeekScannerToOffset(scan, offset, scan.End)
+		err = scan.Open.SeekScannerToOffset(scan, offset, scan.End)
 	}
 	for more := true; more && err == nil; {
 		if more, err = scan.AdvanceToOffset(offset); more {
@@ -34,7 +31,7 @@ func (set *Set) ScanSegment(s *Segment, offset int64, see func(*Scanner) error) 
 
 // ScanRange calls see for each batch that overlaps the offset range [from, to), with the segment that holds it.
 func (set *Set) ScanRange(segments List, from, to int64, see func(*Segment, *Scanner) error) error {
-	for _, s := range segments[max(0, segments.Floor(from)):] {
+	for _, s := range segments.From(from) {
 		if max(s.BaseOffset, from) >= to {
 			break
 		}
@@ -65,7 +62,7 @@ func (set *Set) ScanAroundHoles(segments List, from, to int64, see func(*Segment
 		intact = WithoutRange(intact, accepted)
 	}
 	for _, r := range intact {
-		for _, s := range segments[max(0, segments.Floor(r.From)):] {
+		for _, s := range segments.From(r.From) {
 			if max(s.BaseOffset, r.From) >= r.To {
 				break
 			}
@@ -83,15 +80,12 @@ func (set *Set) scanIntactRange(s *Segment, r OffsetRange, see func(*Segment, *S
 	if s.Size.Load() == 0 {
 		return nil
 	}
-	v, err := set.OpenVerifier(s)
+	v, err := set.OpenVerifierAt(s, r.From)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
 	v.OnlyFinds = true
-	if err := v.SeekOffset(r.From); err != nil {
-		return err
-	}
 	found, err := v.Advance(r.From)
 	if damage, isDamaged := errors.AsType[*DamageError](err); isDamaged {
 		if damage.From >= r.To {
@@ -116,10 +110,9 @@ func (set *Set) scanIntactRange(s *Segment, r OffsetRange, see func(*Segment, *S
 	}
 }
 
-// FindDamageFromLocked verifies the log from offset to its end, and notes the damage.
+// FindDamageFromLocked verifies the log from offset to its end, and lists the damage.
 func (set *Set) FindDamageFromLocked(offset int64) error {
-	segments := set.Segments()
-	for _, s := range segments[max(0, segments.Floor(offset)):] {
+	for _, s := range set.Segments().From(offset) {
 		if err := set.VerifySegmentLocked(s, offset, func(*Header) {}); err != nil {
 			return err
 		}
@@ -127,18 +120,17 @@ func (set *Set) FindDamageFromLocked(offset int64) error {
 	return nil
 }
 
-// VerifySegmentLocked verifies a segment from offset on. It notes the damage, and calls see for each intact batch.
+// VerifySegmentLocked verifies a segment from offset on. It lists the damage, and calls see for each intact batch.
 func (set *Set) VerifySegmentLocked(s *Segment, offset int64, see func(*Header)) error {
 	if s.Size.Load() == 0 {
 		return nil
 	}
-	v, err := set.OpenVerifier(s)
+	v, err := set.OpenVerifierAt(s, offset)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
 	v.OnlyFinds = true
-	err = v.SeekOffset(offset)
 	for more := true; more && err == nil; {
 		more, err = v.Advance(offset)
 		if more {
@@ -158,18 +150,16 @@ func (set *Set) EndOfSegment(s *Segment) (int64, error) {
 	if size == 0 {
 		return s.BaseOffset, nil
 	}
-	o, err := set.Acquire(s, false)
+	scan, err := set.OpenScanner(s)
 	if err != nil {
 		return 0, err
 	}
-	defer o.File.Release()
-	e, _, err := o.LookupPosition(size - 1)
-	if err != nil {
-		return 0, err
-	}
-	scan := PooledScanner()
 	defer scan.Release()
-	scan.Reset(o.File.Raw, o.Path, int64(e.Value), size)
+	e, _, err := scan.Open.LookupPosition(size - 1)
+	if err != nil {
+		return 0, err
+	}
+	scan.Restart(int64(e.Value), size)
 	next := s.BaseOffset
 	var disorder error
 	for {
@@ -181,8 +171,85 @@ func (set *Set) EndOfSegment(s *Segment) (int64, error) {
 			return next, disorder
 		}
 		if scan.Header.BaseOffset < next && disorder == nil {
-			disorder = OffsetConflictError(o.Path, &scan.Header, "the lowest possible is", next)
+			disorder = OffsetConflictError(scan.Path, &scan.Header, "the lowest possible is", next)
 		}
 		next = scan.Header.LastOffset + 1
 	}
+}
+
+// IntactBatches walks the intact batches of a segment, and skips all other bytes. It is for a repair and a replay, which must agree with
+// the readers on which batches those are, so a [Verifier] judges them. It differs from a read in three ways: it reads zeros in the place of
+// unreadable pages, it lists no damage, and it passes a batch whose only fault is its leader epoch.
+type IntactBatches struct {
+	Size, EndOffset int64 // of the segment
+	IsActive        bool
+	File            *SalvagedFile // nil if the segment is empty
+
+	Header Header // before the first call of Next, it is an empty batch at the place where the walk begins
+	Batch  []byte // valid until the next call of Next
+	Err    error
+
+	v *Verifier
+}
+
+// WalkIntactBatches begins a walk before the batch with offset. repaired are offsets that are still listed as damaged, although a repair
+// has just written them. The caller must close the walk.
+func (set *Set) WalkIntactBatches(s *Segment, offset int64, repaired OffsetRange) (_ *IntactBatches, err error) {
+	w := &IntactBatches{}
+	if w.Size, w.EndOffset, w.IsActive, err = set.boundsOf(s); w.Size == 0 || err != nil {
+		return w, err
+	}
+	if w.v, err = set.OpenVerifier(s); err != nil {
+		return nil, err
+	}
+	v := w.v
+	w.Size, w.EndOffset, w.IsActive, w.File = v.Size, v.endOffset, v.isActive, set.Salvaged(v.Open)
+	v.File, v.OnlyFinds, v.ignoresEpochs, v.repaired = w.File, true, true, repaired
+	if err := v.SeekOffset(offset); err != nil {
+		w.Close()
+		return nil, err
+	}
+	w.Header.Pos, v.ReadTo = v.Pos, v.Size
+	return w, nil
+}
+
+// Close releases the segment.
+func (w *IntactBatches) Close() {
+	if w.v != nil {
+		w.v.Close()
+	}
+}
+
+// MoveTo continues the walk at a position, where the offset next is expected.
+func (w *IntactBatches) MoveTo(pos, next int64) { w.v.Pos, w.v.Next = pos, next }
+
+// Next moves to the next intact batch, and reports whether there is one. If not, the caller checks w.Err.
+func (w *IntactBatches) Next() bool {
+	for w.v != nil && w.Err == nil {
+		more, err := w.v.Advance(0)
+		if errors.Is(err, ErrDamaged) {
+			continue
+		}
+		if more {
+			w.Header = w.v.Header
+			w.Batch, err = w.v.appendBatch(w.Batch[:0], w.Header)
+		}
+		w.Err = err
+		return more && err == nil
+	}
+	return false
+}
+
+// FindIntactBatch is for a start that has met a bad batch at pos, where it expected the offset next. It returns the first intact batch behind
+// that one. If there is none, the position of the result is the size of the segment. limit is the base offset of the next segment, or the
+// largest int64, because the log end offset is not known yet.
+func (set *Set) FindIntactBatch(s *Segment, pos, next, limit int64) (Header, error) {
+	v, err := set.OpenVerifier(s)
+	if err != nil {
+		return Header{}, err
+	}
+	defer v.Close()
+	v.Next, v.endOffset = next, limit
+	bad, _ := v.headerAt(pos) // zero if it has none
+	return v.findIntactBatch(pos+1, bad)
 }

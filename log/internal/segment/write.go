@@ -18,7 +18,7 @@ func (set *Set) OpenForAppendLocked(s *Segment) (*Handle, *Indexes, error) {
 			return nil, nil, err
 		}
 		// Acquire has taken a reference for us, which we do not need. The segment holds its own reference to the file, and an
-		// active segment is closed only with mu held.
+		// active segment is closed only with Mu held.
 		o.File.Release()
 	} else if !o.used.Load() {
 		o.used.Store(true)
@@ -85,22 +85,22 @@ func (set *Set) loadIndexesLocked(s *Segment) (*Indexes, error) {
 
 // PublishLocked indexes whole batches that have been written behind the end of the active segment, and makes them visible to readers.
 func (o *Handle) PublishLocked(x *Indexes, indexInterval int64, batches []byte, lastOffset int64) error {
-	l, s := o.set, o.Segment
+	set, s := o.set, o.Segment
 	pos := s.Size.Load()
 	if err := s.indexWrittenBatches(x, indexInterval, pos, batches); err != nil {
 		return err
 	}
-	s.Written.add(l.Period(), pos)
+	s.Written.add(set.Period(), pos)
 	o.File.lastBytes.Add(pos, batches)
 	o.ends.add(lastOffset+1, pos+int64(len(batches)))
 
 	// Readers take no lock, and need a segment size and a log end offset that belong together. So endVersion is odd while the two change, and
 	// a reader that sees this tries again; see SegmentsAndEnd.
-	l.endVersion.Add(1)
+	set.endVersion.Add(1)
 	s.Size.Store(pos + int64(len(batches)))
-	l.logEndOffset.Store(lastOffset + 1)
-	l.endVersion.Add(1)
-	l.Missing = 0
+	set.logEndOffset.Store(lastOffset + 1)
+	set.endVersion.Add(1)
+	set.Missing = 0
 	return nil
 }
 
@@ -145,14 +145,13 @@ func (x *Indexes) MaybeAppendTimeEntry(s *Segment) {
 }
 
 // FinishIndexesLocked completes the indexes of a segment that will not be appended to again. It adds the segment's largest
-// timestamp to the time index, writes both indexes, and drops them from memory. It has nothing to do with encryption.
+// timestamp to the time index, writes both indexes, and drops them from memory.
 func (set *Set) FinishIndexesLocked(s *Segment) error {
-	_, x, err := set.OpenForAppendLocked(s)
+	o, x, err := set.OpenForAppendLocked(s)
 	if err != nil {
 		return err
 	}
 	x.MaybeAppendTimeEntry(s)
-	o := s.Open.Load()
 	if err := o.WriteIndexes(); err != nil {
 		return err
 	}
@@ -174,7 +173,7 @@ func (set *Set) SyncNamedFiles(names ...string) error {
 func (set *Set) SyncLogDir() error {
 	changes := set.NameChanges.Load()
 	if err := set.FS.SyncDir(set.Dir()); vfs.IsDiskFull(err) {
-		return &vfs.SyncError{Err: err} // DeferFlushIfDiskFull must not take it for a failed write
+		return &vfs.SyncError{Err: err} // a flush must not take it for a failed write
 	} else if err != nil {
 		return err
 	}
@@ -190,6 +189,7 @@ func (set *Set) NeedsDirSync() bool {
 // SyncSegment syncs a segment's batches. A segment that has been deleted or replaced needs no sync.
 func (set *Set) SyncSegment(s *Segment) error { return set.SyncSegmentBy(s, vfs.SyncFile) }
 
+// SyncSegmentBy is [Set.SyncSegment] with another function in the place of the sync.
 func (set *Set) SyncSegmentBy(s *Segment, sync func(vfs.File) error) error {
 	if s.Size.Load() == 0 {
 		return nil
@@ -210,7 +210,7 @@ const (
 	WritebackLag  = 2 * WritebackUnit // bytes before those, which it leaves in the page cache
 )
 
-// writebackFile is a [File] that takes advice about the page cache.
+// writebackFile is a [vfs.File] that takes advice about the page cache.
 type writebackFile interface {
 	StartWriteback(offset, n int64)
 	Uncache(offset, n int64)
@@ -221,8 +221,7 @@ type writebackFile interface {
 // records does not evict the records that clients read. It promises nothing about durability, and does nothing on
 // systems other than Linux. It may be called from any goroutine.
 func (set *Set) StartWriteback(n int64) {
-	segments := set.Segments()
-	s := segments[len(segments)-1]
+	s := set.Segments().Active()
 	size := s.Size.Load()
 	from, to := max(0, size-n)/WritebackUnit*WritebackUnit, size/WritebackUnit*WritebackUnit
 	if from >= to {
@@ -289,4 +288,103 @@ func (set *Set) IndexesFromBatches(ctx context.Context, s *Segment) (offsets, ti
 			indexedPos = h.Pos
 		}
 	}
+}
+
+// FindTruncationPoint returns the offset and the size to truncate a segment to. The offset is normally the given one. If that lies in damage or
+// just after it, FindTruncationPoint returns the end of the last intact batch.
+func (set *Set) FindTruncationPoint(s *Segment, offset int64) (end, size int64, err error) {
+	if offset == s.BaseOffset || s.Size.Load() == 0 {
+		return offset, 0, nil
+	}
+	v, err := set.OpenVerifierAt(s, offset-1)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer v.Close()
+	v.OnlyFinds = true
+	// The walk begins one offset early, because damage that ends at offset would become the log's end.
+	for from := offset - 1; ; from = offset {
+		found, err := v.Advance(from)
+		if damage, ok := errors.AsType[*DamageError](err); ok {
+			size = v.Size
+			if n := len(v.Lost); n > 0 && v.Lost[n-1].To == v.Pos {
+				size = v.Lost[n-1].From
+			}
+			return min(offset, damage.From), size, nil
+		}
+		switch {
+		case !found:
+			return offset, v.Size, err
+		case v.Header.LastOffset >= offset:
+			return offset, v.Header.Pos, nil
+		}
+	}
+}
+
+// TruncateSegmentLocked truncates the files of the last segment that remains, and prepares it for appends. The transaction index keeps
+// its entries for a hole, which lies between the offsets intactEnd and end.
+func (set *Set) TruncateSegmentLocked(s *Segment, pos, intactEnd, end int64) error {
+	o, x, err := set.OpenForAppendLocked(s)
+	if err != nil {
+		return err
+	}
+	if err := truncateIndexes(x, s, intactEnd); err != nil {
+		return err
+	}
+	if aborts := s.TxnIndex.Load(); aborts != nil {
+		if err := aborts.TruncateTo(end); err != nil {
+			return err
+		}
+	}
+	if err := o.File.Raw.Truncate(pos); err != nil {
+		return err
+	}
+	s.bytesSinceIndex, s.HasUnreadableEnd = 0, false
+	if pos == 0 {
+		s.FirstTimestamp, s.Created = TimestampUnknown, set.NowMs()
+	}
+	if err := set.rescanMaxTimestampLocked(s, x, o); err != nil {
+		return err
+	}
+	// The positions cached with the open segment are wrong now. Closing it drops them.
+	return set.CloseSegmentLocked(s)
+}
+
+// truncateIndexes removes the entries for offset and above.
+func truncateIndexes(x *Indexes, s *Segment, offset int64) error {
+	relative := offset - s.BaseOffset
+	if err := x.Offsets.TruncateAbove(relative-1, false); err != nil {
+		return err
+	}
+	if err := x.Times.TruncateAbove(relative-1, true); err != nil {
+		return err
+	}
+	x.LastTime = index.Entry{Key: NoTimestamp}
+	if e, ok := x.Times.Last(); ok {
+		x.LastTime = e
+	}
+	return nil
+}
+
+// rescanMaxTimestampLocked recomputes the largest timestamp after a truncation. It is either the timestamp of the newest
+// time index entry or that of a later batch.
+func (set *Set) rescanMaxTimestampLocked(s *Segment, x *Indexes, o *Handle) error {
+	largest, at := x.LastTime.Key, s.BaseOffset+int64(x.LastTime.Value)
+	e, _, err := o.ignoreUnreadableIndex(x.Offsets.Lookup(int64(x.LastTime.Value), false))
+	if err != nil {
+		return err
+	}
+	later, laterAt, err := o.largestTimestampFrom(int64(e.Value), false)
+	if IsCorruptBatch(err) {
+		later, err = max(later, set.NowMs()), nil // the batches behind the damage may be that young
+	}
+	if err != nil {
+		return err
+	}
+	if later > largest {
+		largest, at = later, laterAt
+	}
+	s.MaxTimestamp.Store(largest)
+	s.MaxTimestampOffset = at
+	return nil
 }
