@@ -39,6 +39,8 @@ type endOffsetCache struct {
 // writeConsumerLagMetrics writes committed offsets and how far groups are behind, under the names of
 // kafka_exporter, so that dashboards and alerts made for it work. The series of a family must be adjacent, so each family reads
 // the offsets again.
+//
+// So a scrape is no snapshot: if a commit arrives between two reads, a group's offset and its lag do not match.
 func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 	var labels []string // reused, because a list of arguments would be allocated for each series
 	write := func(o *group.CommittedOffset, n int64) {

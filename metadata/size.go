@@ -78,6 +78,9 @@ func QuotaBytes(e QuotaEntity, quotas int) int64 {
 }
 
 // Bytes returns the size of an ACL, or 0 for nil.
+//
+// An ACL that shares neither its resource nor its principal with another takes 1.5 times as much heap, and 2.3 times if it names an
+// address.
 func (a *ACL) Bytes() int64 {
 	if a == nil {
 		return 0

@@ -21,6 +21,8 @@ const MaxDefaultBudget metadata.Budget = 256 << 20
 //
 // Brokers that write at the same time can each use the remaining room. No budget limits the notifications of changes
 // that need a permission on the cluster, or the empty znodes that deleted quotas leave.
+//
+// All clients share the limits on v0 offsets and on recent changes.
 func (s *Store) Budget() metadata.Budget { return s.opts.Controller.Budget }
 
 // semaphore limits concurrent work to its capacity.

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// loginBytes is the size of a login without its strings.
+	// loginBytes is the size of a login without its strings. It includes maxAddresses addresses, even if the login has fewer.
 	loginBytes = 3<<10 + 256
 	// maxLoginsOfAccount keeps an account from filling the cache with spellings of its name.
 	maxLoginsOfAccount = 8

@@ -27,6 +27,8 @@ type Tenants interface {
 //
 // Invariant: between steps, core.charges has exactly the ids of core.groups, core.shares, core.zooKeeper and core.kept, and those with
 // a reservation.
+//
+// Each member counts the names of its topics, even if it shares them with other members. So a group can count much more than its heap.
 type charge struct {
 	groupID      string
 	owner        string

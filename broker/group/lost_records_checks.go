@@ -219,6 +219,9 @@ func (s *stampChecks) forgetOutages(topics map[string]struct{}) {
 //
 // await returns an error for each group whose client must ask again, because a leader has not responded. A request for all offsets of a
 // group comes from a tool, which is needed most during an outage, so it gets the unchecked offsets instead.
+//
+// A partition without a leader also gets its unchecked offset, except in the first leaderWait after this broker has returned from a
+// crash. An offset beyond the end of the log can be lowered too, if it is committed while the leader fails or is down.
 func (h *Handlers) beginStampChecks(r *network.Request, req *kmsg.OffsetFetchRequest) (await func() groupErrors) {
 	codes := groupErrors{}
 	var waits []func(context.Context)

@@ -74,6 +74,9 @@ func (c *Committer) raise(group uint64, s standing) (before standing) {
 // From then on, only its moves back count.
 //
 // Only the leaders know the fetches. A commit of an application must not wait for them, so they are asked beside the commit.
+//
+// The entry then follows its commit, and barnabas.audit.fail.closed cannot stop that commit. Only our own tools wait, and Java's
+// AdminClient with its default client id. A leader that does not report the fetches within 200 ms makes the commit count as a reset.
 func (h *Handlers) CheckReset(r *network.Request, c *Committer) (reset request.Reset) {
 	req, ok := r.Msg.(*kmsg.OffsetCommitRequest)
 	if !ok || req.Generation >= 0 || !h.Decide(r, acl.Read, acl.Group(req.Group)).Allowed {

@@ -78,6 +78,9 @@ type Existing struct {
 //
 // The prefix ends with a separator. It must not overlap an ACL of another principal, and must not cover an existing resource that the
 // principal may not write yet.
+//
+// No prefix is suggested if a broker does not report its transactional ids, as those of Apache Kafka never do. Nor is one with
+// allow.everyone.if.no.acl.found, because the new ACL would take the names away from all other principals.
 func (d *Denial) PrefixAdvice(clientID, earlier string, acls *acl.StandardAuthorizer, existing func(acl.Resource) Existing) string {
 	// With allow.everyone.if.no.acl.found, a resource is open to all principals until it has an ACL. A new prefixed ACL would lock the
 	// other principals out of every name with that prefix.

@@ -18,4 +18,18 @@
 //
 // The package reads no statistics of the Go runtime, so several nodes can run in one process. TestOverload in
 // tests/faults/overload checks that a node stays within its limit when all pools are full.
+//
+// No pool counts these, or bounds them:
+//
+//   - The buffers of followers that use Fetch. Each is bounded by replica.fetch.response.max.bytes, or by one batch. The buffers of
+//     replica streams are counted, and reduce what clients may borrow, but never wait.
+//   - The memory of HTTP listeners, apart from REST records and responses to GET. Only the limit on concurrent requests bounds it.
+//   - A scrape. It holds one batch of lags, the offsets of one group, an end offset for each partition, and the positions of all share
+//     groups.
+//   - The checks for incidents. They keep about 220 bytes for each group, and 110 for each offset with a consumer. That grows to 1,000
+//     while a record waits at the offset without a commit.
+//   - Producers with an open transaction, which can exceed their pool because a broker never forgets them. A leader makes further ones
+//     wait by its own memory, and does not consider what its followers hold.
+//   - An administrator's Deny ACLs, the lists of remote segments, the keys of topics, and all that Apache Kafka's controllers or other
+//     clients of ZooKeeper write.
 package mempool

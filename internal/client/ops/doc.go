@@ -6,10 +6,10 @@
 // brokers, which are needed to read a [State]. An [Admin] provides the other requests of the commands. Cluster and Admin are safe for
 // concurrent use.
 //
-// Only this package builds requests that change a cluster. A function named Plan… checks a change, and returns a [Plan] with its effects and
-// warnings. The commands and the console execute such plans. Package apply orders the changes of many entries itself, and gets their warnings
-// from the same functions. kafka-*.sh and the REST API accept all that a broker accepts, so they call the functions that a plan sends with,
-// such as [DeleteTopics].
+// Only this package builds Kafka requests that change a cluster; package mirrorctl changes mirrors through adminapi. A function named
+// Plan… checks a change, and returns a [Plan] with its effects and warnings. The commands and the console execute such plans. Package
+// apply orders the changes of many entries itself, and gets their warnings from the same functions. kafka-*.sh and the REST API accept
+// all that a broker accepts, so they call the functions that a plan sends with, such as [DeleteTopics].
 //
 // The package works with any Kafka cluster, except where it calls package adminapi for a feature that only Barnabas has. The broker checks
 // the permissions of the client's user. The package prints and logs nothing. A request that fails yields an [Error], which wraps the Kafka

@@ -126,6 +126,8 @@ func (b *Balancer) connectAndStep(ctx context.Context, c *config.Config, now tim
 }
 
 // step reads the state, plans, and starts the next reassignments. The replacement of lost brokers comes before balancing.
+//
+// The state can be out of date by then, so a step can replace a reassignment that an operator starts at the same moment.
 func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time, replaceAfter time.Duration) (busy bool, err error) {
 	s, err := cluster.State(ctx)
 	if err != nil {

@@ -37,6 +37,8 @@ type placementRisk struct {
 
 // risks returns the risks among domains, which has the domain of each broker. A broker without an entry shares its domain with no other.
 // The cost is one pass over the partitions, and none if no two brokers share a domain.
+//
+// It leaves out topics that need each of their replicas, dedicated controllers and ZooKeeper.
 func (p placement) risks(domains map[int32]string) (risks []placementRisk) {
 	members, usable := map[string][]int32{}, map[string]int{}
 	drained := p.image.DrainedBrokers()

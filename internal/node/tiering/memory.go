@@ -11,6 +11,9 @@ import (
 
 // objectMemory bounds the memory for objects on their way to or from the store. Callers are served in the order of their arrival.
 // One can always go on, however little memory there is.
+//
+// An upload above smallSegmentSize takes about 20 MiB, so a container of 256 MiB runs two at a time, and one of 1 GiB ten. A merge takes
+// up to 32 MiB more, and verification up to 8 MiB for each thread.
 type objectMemory struct {
 	account  *mempool.Account
 	maxBytes int64

@@ -36,6 +36,17 @@ type salvage struct {
 
 // findSegments returns entries for offsets of a range, in ascending order. It stops after a step of segmentsPerSalvage objects once it
 // has at least limit entries, and then reports whether objects are left.
+//
+// It leaves out a segment in these cases:
+//
+//   - The store's list of objects omits it.
+//   - It is older than the cluster's key.
+//   - It belongs to a generation that two clusters have used.
+//   - Its index exceeds maxSalvagedIndex.
+//   - It was written before a takeover of the store, and is not from the last 64 leader epochs. A newer segment from before the takeover
+//     may also need the takeover's claim.
+//
+// If the correct segment is lost too, a leftover upload of the last three days can take its place, and may show aborted records.
 func (s salvage) findSegments(ctx context.Context, wanted metadata.OffsetRange, listed listing, limit int) (
 	found []*metadata.RemoteObject, hasMore bool, _ error) {
 	var candidates []*listedObject

@@ -13,6 +13,15 @@ import (
 )
 
 // firstBlackoutSeed is the first seed of the short histories whose main fault is a blackout: a power cut of all nodes at once.
+//
+// A blackout comes at any time, in the middle of a write or a sync, during a stall of the disks, or after all nodes were killed in such a
+// stall and have run again on their page caches. A third of the blackouts are followed by another, at a step of a node's start. At times
+// a disk is full just for the index entry of an aborted transaction. The files of the journal have 1, 7 or 31 frames.
+//
+// Package crashfs decides what a disk keeps. A sync covers only the writes that ended before it began. Of the other writes, a file keeps
+// none, some first ones, or any of their sectors of 512 bytes. As on ext4, appended bytes have no such holes, and names change in order.
+// Half of these histories have disks that promise less: appended bytes can have holes too, and only the sync of a directory makes its
+// names durable.
 const firstBlackoutSeed = 4_000_000_000_000
 
 var blackout = fault{"blackout", harmsNodes, (*site).blackOut}

@@ -21,6 +21,14 @@ import (
 )
 
 // firstDamageSeed is the first seed of the short histories in which disks damage logs.
+//
+// A disk flips a bit, zeroes a block, makes a range unreadable, or shortens, empties or removes a file. That hits any topic, also the
+// internal ones, and one replica or all of them. Each batch keeps one good copy; see hasGoodCopy. Without the default durability there
+// are no power cuts, which could take that copy, and disks are rarely full.
+//
+// With compaction, one cleaner is several passes ahead of the others. The topic "ledger" has aborted transactions across small segments,
+// and is damaged beside aborted batches that only other replicas still have. In half of these histories, uploaded records of the topic
+// "archive" are damaged on all replicas, so the object store has their one good copy.
 const firstDamageSeed = 6_000_000_000_000
 
 // cacheTime is how long bytes stay in the page cache after a node has read or written them. Damage on the disk cannot show before that. A
