@@ -16,9 +16,9 @@ import (
 )
 
 // finishSwaps removes files that were to be deleted, and finishes or undoes an interrupted compaction: .cleaned files
-// were not complete and are removed, .swap files replace the segments that they cover. It reports whether there were
-// .swap files.
-func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
+// were not complete and are removed, .swap files replace the segments that they cover. It returns the directory's entries,
+// which it reads again if there were .swap files.
+func (r *logLoad) finishSwaps(files []fs.DirEntry) (_ []fs.DirEntry, err error) {
 	fsys := r.files.FS
 	var swaps, cleaned []string
 	minCleaned := int64(math.MaxInt64)
@@ -41,12 +41,12 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 			swaps = append(swaps, name)
 		}
 		if err != nil {
-			return false, err
+			return nil, err
 		}
 	}
 	kept, err := r.undoSwaps(swaps, cleaned, minCleaned)
 	if err != nil || len(swaps) == 0 {
-		return false, err
+		return files, err
 	}
 	r.recovered, r.compacted = true, true
 	low, high := int64(math.MaxInt64), int64(-1)
@@ -57,7 +57,7 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 		}
 		end, err := r.endOfSwap(name, base)
 		if err != nil {
-			return false, err
+			return nil, err
 		}
 		low, high = min(low, base), max(high, end)
 	}
@@ -65,17 +65,17 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 		base, _, ok := segment.ParseFileName(f.Name())
 		if ok && base >= low && base < high && !strings.HasSuffix(f.Name(), segment.SwapSuffix) {
 			if err := vfs.RemoveIfExists(fsys, r.path(f.Name())); err != nil {
-				return false, err
+				return nil, err
 			}
 		}
 	}
 	for _, name := range kept {
 		r.files.Logger.Info("finishing an interrupted compaction", "partition", r.files.Partition, "file", name)
 		if err := fsys.Rename(r.path(name), r.path(strings.TrimSuffix(name, segment.SwapSuffix))); err != nil {
-			return false, err
+			return nil, err
 		}
 	}
-	return true, nil
+	return fsys.ReadDir(r.dir)
 }
 
 // undoSwaps removes the incomplete .swap files, which are those with a base offset of minCleaned or higher, and returns the
@@ -166,14 +166,11 @@ func (r *logLoad) findSplit(s, next *segment.Segment) (pos, base int64, err erro
 	if end, err := r.files.EndOfSegment(s); err == nil && (end == s.BaseOffset || s.CanHoldOffset(end-1)) {
 		return -1, 0, nil
 	}
-	o, err := r.files.Acquire(s, false)
+	scan, err := r.files.OpenLongScanner(s)
 	if err != nil {
 		return -1, 0, err
 	}
-	defer o.File.Release()
-	scan := segment.PooledLongScanner()
 	defer scan.Release()
-	scan.Reset(o.File.Raw, o.Path, 0, s.Size.Load())
 	var buf []byte
 	pos = -1
 	for end := s.BaseOffset; ; end = scan.Header.LastOffset + 1 {

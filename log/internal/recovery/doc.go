@@ -1,5 +1,5 @@
 // Package recovery starts a log: it finds out what the last process and the disk have left, and makes the log ready. [ReadDirFacts] runs once
-// for a data directory, and [Load] once for each log in it. No other goroutine uses that log yet, so recovery takes none of its locks.
+// for a data directory, and [Load] once for each log in it. No other goroutine uses that log yet, so recovery does not need its lock.
 //
 // A start has to tell a write that was never synced, which it may cut off, from a loss, which it must not hide. It does so in three steps.
 //
@@ -33,6 +33,6 @@
 //   - If it is the last segment, and ends below the last sync, the finding is a [shortLog], which is lost. The missing offsets become a
 //     hole, and a new segment begins behind them. If it reaches the last sync, it is a [completeSegment].
 //
-// Before these steps, compaction.go finishes what a cleaner has left. After them, epochs.go and producers.go load or rebuild what is derived
-// from the batches. load.go has the order of it all. The caller syncs the log afterwards.
+// Before these steps, compaction.go finishes what a cleaner has left. After them, derived.go loads or rebuilds what is derived from the
+// batches. load.go has the order of it all. The caller syncs the log afterwards.
 package recovery

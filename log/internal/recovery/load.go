@@ -100,17 +100,13 @@ func (r *logLoad) run() error {
 			return err
 		}
 	}
-	swapped, err := r.finishSwaps(files)
-	if err == nil && swapped {
-		files, err = r.files.FS.ReadDir(r.dir)
+	if files, err = r.finishSwaps(files); err != nil {
+		return err
 	}
-	if err == nil {
-		err = r.listFiles(files)
+	if err := r.listFiles(files); err != nil {
+		return err
 	}
-	if err == nil {
-		err = r.removeStrayFiles()
-	}
-	if err != nil {
+	if err := r.removeStrayFiles(); err != nil {
 		return err
 	}
 	if err := r.findLostSegments(); err != nil {
