@@ -1,16 +1,24 @@
 package cleaner
 
 import (
+	"sync"
+
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+type cleanerDir struct {
+	file    *checkpoint.File
+	offsets map[protocol.TopicPartition]int64 // first offset of each partition that has not been compacted yet
+	writing sync.Mutex                        // locked before Cleaner.mu, so older contents never overwrite newer ones
+
+	unwritten bool // the last write of the file has failed; guarded by writing
+}
+
 // UpdateCheckpoints calls change with the first dirty offsets of a data directory. If change reports that it modified
 // them, or if the last write has failed, the checkpoint file is rewritten.
 func (c *Cleaner) UpdateCheckpoints(dir string, change func(offsets map[protocol.TopicPartition]int64) bool) error {
-	c.mu.Lock()
-	d := c.dirs[dir]
-	c.mu.Unlock()
+	d := c.dirAt(dir)
 	if d == nil {
 		return nil
 	}
@@ -34,12 +42,23 @@ func (c *Cleaner) UpdateCheckpoints(dir string, change func(offsets map[protocol
 	return err
 }
 
+// dirAt returns the checkpoint of a data directory, or nil if the directory has failed or compaction is off.
+func (c *Cleaner) dirAt(path string) *cleanerDir {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.dirs[path]
+}
+
 // RetryCheckpoint writes the checkpoint of a data directory if the last write has failed. This is urgent because the
 // outdated file may have an offset that is too high, which would mark records as compacted that are not.
 func (c *Cleaner) RetryCheckpoint(dir string) error {
 	return c.UpdateCheckpoints(dir, func(map[protocol.TopicPartition]int64) bool { return false })
 }
 
+// SetCheckpoint sets the first offset of a partition that has not been compacted.
 func (c *Cleaner) SetCheckpoint(dir string, tp protocol.TopicPartition, offset int64) error {
 	return c.UpdateCheckpoints(dir, func(offsets map[protocol.TopicPartition]int64) bool {
 		offsets[tp] = offset
@@ -62,13 +81,14 @@ func (c *Cleaner) setCheckpointUnlessStopped(dir string, tp protocol.TopicPartit
 // Checkpoint returns the first offset of a partition that has not been compacted. The boolean is false if the partition
 // has no checkpoint.
 func (c *Cleaner) Checkpoint(dir string, tp protocol.TopicPartition) (int64, bool) {
+	d := c.dirAt(dir)
+	if d == nil {
+		return 0, false
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if d := c.dirs[dir]; d != nil {
-		offset, ok := d.offsets[tp]
-		return offset, ok
-	}
-	return 0, false
+	offset, ok := d.offsets[tp]
+	return offset, ok
 }
 
 // TruncateCheckpoint lowers the partition's checkpoint to offset if it is above, as must

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,27 +28,40 @@ import (
 
 // Options configures a [Cleaner]. A zero field selects the default, which the field's comment gives last.
 type Options struct {
-	Dirs              []string                    // data directories, for the checkpoints
-	Logs              iter.Seq[Log]               // yields all logs that exist at the time of the call; required
-	Threads           int                         // log.cleaner.threads; 1
-	DedupeBufferSize  int64                       // log.cleaner.dedupe.buffer.size, for all threads together; 128 MiB
-	Memory            *mempool.Account            // counts the dedupe buffers, and makes them smaller if memory is short; none
-	Scheduler         *timeslice.Scheduler        // lets waiting requests in during a pass; none
-	LoadFactor        float64                     // log.cleaner.io.buffer.load.factor; 0.9
-	IOBufferSize      int                         // log.cleaner.io.buffer.size, for all threads together; 512 KiB
-	MaxBytesPerSecond float64                     // log.cleaner.io.max.bytes.per.second, read and written; unlimited
-	Backoff           time.Duration               // log.cleaner.backoff.ms; 15 s
-	FS                vfs.FS                      // the operating system's files
-	Now               func() time.Time            // time.Now
-	ExpiryTime        func() time.Time            // see log.Manager.ExpiryTime; Now
-	Rand              func([]byte)                // fills in the secret of the key hash; crypto/rand
-	Logger            *slog.Logger                // by default, output is discarded
-	OnDirFailure      func(dir string, err error) // called for I/O errors in a data directory
-	OnIdle            func()                      // called when no further log is due after a pass
+	Settings
+	Dirs         []string                    // data directories, for the checkpoints
+	Logs         iter.Seq[Log]               // yields all logs that exist at the time of the call; required
+	Scheduler    *timeslice.Scheduler        // lets waiting requests in during a pass; none
+	LoadFactor   float64                     // log.cleaner.io.buffer.load.factor; 0.9
+	FS           vfs.FS                      // the operating system's files
+	Now          func() time.Time            // time.Now
+	ExpiryTime   func() time.Time            // see log.Manager.ExpiryTime; Now
+	Rand         func([]byte)                // fills in the secret of the key hash; crypto/rand
+	Logger       *slog.Logger                // by default, output is discarded
+	OnDirFailure func(dir string, err error) // called for I/O errors in a data directory
+	OnIdle       func()                      // called when no further log is due after a pass
+}
+
+// Settings are the options that [Cleaner.Configure] changes.
+type Settings struct {
+	Threads           int              // log.cleaner.threads; 1
+	DedupeBufferSize  int64            // log.cleaner.dedupe.buffer.size, for all threads together; 128 MiB
+	Memory            *mempool.Account // counts the dedupe buffers, and makes them smaller if memory is short; none
+	IOBufferSize      int              // log.cleaner.io.buffer.size, for all threads together; 512 KiB
+	MaxBytesPerSecond float64          // log.cleaner.io.max.bytes.per.second, read and written; unlimited
+	Backoff           time.Duration    // log.cleaner.backoff.ms; 15 s
+}
+
+// check returns an error if the dedupe buffer is too small.
+func (s Settings) check(loadFactor float64) error {
+	if float64(s.DedupeBufferSize/int64(s.Threads)/offsetmap.SlotSize)*loadFactor <= 1 {
+		return fmt.Errorf("the dedupe buffer of %d bytes is too small for %d cleaner threads", s.DedupeBufferSize, s.Threads)
+	}
+	return nil
 }
 
 func (o Options) withDefaults() Options {
-	o.Threads = cmp.Or(max(o.Threads, 0), 1)
+	o.Threads = max(o.Threads, 1)
 	o.DedupeBufferSize = cmp.Or(o.DedupeBufferSize, 128<<20)
 	o.LoadFactor = cmp.Or(o.LoadFactor, 0.9)
 	o.IOBufferSize = cmp.Or(o.IOBufferSize, 512<<10)
@@ -61,9 +76,7 @@ func (o Options) withDefaults() Options {
 	if o.Rand == nil {
 		o.Rand = func(b []byte) { rand.Read(b) }
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnDirFailure == nil {
 		o.OnDirFailure = func(string, error) {}
 	}
@@ -73,21 +86,8 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Cleaner compacts logs: of each key it keeps the newest record.
-//
-// It works like Apache Kafka's LogCleaner. A pass over a log has two steps. The first step reads the dirty part, from
-// the cleaner's checkpoint up to the first segment that may not be compacted yet, into a map from each key to its
-// newest offset. The second step rewrites all segments from the first one up to where the map ends, and combines them
-// into segments of full size. It drops records for which the map has a newer offset, old tombstones, records of
-// aborted transactions, and the markers of transactions that have no records left. Unlike Apache Kafka, it keeps
-// tombstones and markers for as long as another replica needs them; see [log.Manager.LimitRemovals].
-//
-// Invariant: the checkpoint is never above the offset up to which the log has been compacted. Otherwise a tombstone could
-// expire before it has removed the older values of its key. So a pass writes the checkpoint last, and a truncation, a move and
-// a deletion pause the cleaner and correct the checkpoint.
-//
-// Any goroutine may call its methods. Memory is bounded by DedupeBufferSize and IOBufferSize, except for batches
-// larger than the latter, and is released after each compaction.
+// Cleaner compacts logs. Any goroutine may call its methods. A nil Cleaner stands for a broker without compaction: it can be paused and
+// resumed, and has no checkpoints.
 type Cleaner struct {
 	opts    Options      // as passed to New; the field settings has the current values
 	limiter pace.Limiter // for the bytes that all passes read and write
@@ -97,32 +97,13 @@ type Cleaner struct {
 	mu          sync.Mutex
 	changed     sync.Cond // broadcast when the state of a partition changes
 	partitions  map[protocol.TopicPartition]*cleanerState
-	uncleanable map[protocol.TopicPartition]struct{}
+	uncleanable map[protocol.TopicPartition]bool
 	holds       map[protocol.TopicPartition]*hold
-	wanted      map[protocol.TopicPartition]int64 // see RequestCompaction
+	wanted      map[protocol.TopicPartition]int64 // see Request
 	dirs        map[string]*cleanerDir
 	status      Status
-	settings    cleanerSettings
+	settings    Settings
 	altered     chan struct{} // closed when settings have changed since Run read them
-}
-
-// cleanerSettings are the options that [Cleaner.Configure] changes.
-type cleanerSettings struct {
-	threads           int
-	dedupeBufferSize  int64
-	memory            *mempool.Account
-	ioBufferSize      int
-	maxBytesPerSecond float64
-	backoff           time.Duration
-}
-
-// settings returns the options that Configure can change, or an error if the dedupe buffer is too small.
-func (o Options) settings() (cleanerSettings, error) {
-	if float64(o.DedupeBufferSize/int64(o.Threads)/offsetmap.SlotSize)*o.LoadFactor <= 1 {
-		return cleanerSettings{}, fmt.Errorf("the dedupe buffer of %d bytes is too small for %d cleaner threads", o.DedupeBufferSize, o.Threads)
-	}
-	return cleanerSettings{threads: o.Threads, dedupeBufferSize: o.DedupeBufferSize, memory: o.Memory,
-		ioBufferSize: o.IOBufferSize, maxBytesPerSecond: o.MaxBytesPerSecond, backoff: o.Backoff}, nil
 }
 
 // cleanerState exists for a partition only while the cleaner is working on it or it is paused.
@@ -133,20 +114,11 @@ type cleanerState struct {
 	cancel context.CancelFunc // ends the wait of a pass for other replicas; may be nil
 }
 
-type cleanerDir struct {
-	file    *checkpoint.File
-	offsets map[protocol.TopicPartition]int64 // first offset of each partition that has not been compacted yet
-	writing sync.Mutex                        // locked before Cleaner.mu, so older contents never overwrite newer ones
-
-	unwritten bool // the last write of the file has failed; guarded by writing
-}
-
 // Status describes the cleaner's recent activity, for metrics.
 type Status struct {
 	MaxDirtyRatio      float64 // highest dirty ratio of any log when the cleaner last checked
 	MaxOverdue         time.Duration
 	UncleanableCount   int
-	LastPass           CleanStats
 	LastPassDuration   time.Duration
 	LastMapUtilization float64
 }
@@ -158,16 +130,15 @@ func New(opts Options) (*Cleaner, error) {
 	if o.Logs == nil {
 		return nil, errors.New("a cleaner needs logs")
 	}
-	settings, err := o.settings()
-	if err != nil {
+	if err := o.check(o.LoadFactor); err != nil {
 		return nil, err
 	}
 	c := &Cleaner{
-		settings:    settings,
+		settings:    o.Settings,
 		altered:     make(chan struct{}),
 		opts:        o,
 		partitions:  make(map[protocol.TopicPartition]*cleanerState),
-		uncleanable: make(map[protocol.TopicPartition]struct{}),
+		uncleanable: make(map[protocol.TopicPartition]bool),
 		holds:       make(map[protocol.TopicPartition]*hold),
 		wanted:      make(map[protocol.TopicPartition]int64),
 		dirs:        make(map[string]*cleanerDir),
@@ -186,13 +157,10 @@ func New(opts Options) (*Cleaner, error) {
 	return c, nil
 }
 
-// Configure applies the options that may change while the cleaner runs: Threads, DedupeBufferSize, Memory, IOBufferSize,
-// MaxBytesPerSecond and Backoff. As in Apache Kafka, a change aborts and restarts the compactions in progress.
+// Configure applies the [Settings] of opts while the cleaner runs. As in Apache Kafka, a change aborts and restarts the compactions in progress.
 func (c *Cleaner) Configure(opts Options) error {
-	o := opts.withDefaults()
-	o.LoadFactor = c.opts.LoadFactor
-	settings, err := o.settings()
-	if err != nil {
+	settings := opts.withDefaults().Settings
+	if err := settings.check(c.opts.LoadFactor); err != nil {
 		return err
 	}
 	c.mu.Lock()
@@ -208,14 +176,12 @@ func (c *Cleaner) Configure(opts Options) error {
 // Options returns the options currently in effect.
 func (c *Cleaner) Options() Options {
 	o := c.opts
-	s, _ := c.currentSettings()
-	o.Threads, o.DedupeBufferSize, o.IOBufferSize = s.threads, s.dedupeBufferSize, s.ioBufferSize
-	o.MaxBytesPerSecond, o.Backoff, o.Memory = s.maxBytesPerSecond, s.backoff, s.memory
+	o.Settings, _ = c.currentSettings()
 	return o
 }
 
 // currentSettings returns the current settings and a channel that is closed when they change.
-func (c *Cleaner) currentSettings() (cleanerSettings, <-chan struct{}) {
+func (c *Cleaner) currentSettings() (Settings, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.settings, c.altered
@@ -227,8 +193,8 @@ func (c *Cleaner) Run(ctx context.Context) {
 		settings, altered := c.currentSettings()
 		running, stop := context.WithCancel(ctx)
 		var wg sync.WaitGroup
-		for range settings.threads {
-			wg.Go(func() { c.run(running, settings.backoff) })
+		for range settings.Threads {
+			wg.Go(func() { c.run(running, settings.Backoff) })
 		}
 		select {
 		case <-ctx.Done():
@@ -262,7 +228,7 @@ func (c *Cleaner) run(ctx context.Context, backoff time.Duration) {
 func (c *Cleaner) throttle(ctx context.Context, bytes int) error {
 	rate := func() float64 {
 		settings, _ := c.currentSettings()
-		return settings.maxBytesPerSecond
+		return settings.MaxBytesPerSecond
 	}
 	if c.limiter.Pay(ctx, int64(bytes), rate) != nil {
 		return errCleaningAborted
@@ -283,96 +249,6 @@ func (c *Cleaner) CleanOnce(ctx context.Context) (cleaned bool, err error) {
 		err = errors.Join(err, c.compact(ctx, filthiest))
 	}
 	return filthiest != nil, errors.Join(err, c.deleteOldSegments(ctx))
-}
-
-// grabFilthiest checks how much there is to compact in each log. Among those that are due for compaction, by dirty ratio
-// or by age, it claims and returns the one with the highest dirty ratio.
-func (c *Cleaner) grabFilthiest() (*logToClean, error) {
-	nowMs := c.opts.ExpiryTime().UnixMilli()
-	var status Status
-	var filthiest *logToClean
-	var errs []error
-	present := make(map[protocol.TopicPartition]struct{})
-	for log := range c.opts.Logs {
-		tp := log.Partition()
-		if c.hasUncleanable() {
-			present[tp] = struct{}{}
-		}
-		checkpoint, hasCheckpoint, ok := c.mayClean(log, tp)
-		if !ok || !log.Config().Compact {
-			continue
-		}
-		log.RollIfOverdue(nowMs)
-		if len(log.Damage()) > 0 {
-			continue // a pass would remove tombstones whose older values come back with the repair
-		}
-		l, err := findCleanable(log, checkpoint, hasCheckpoint, nowMs)
-		if errors.Is(err, segment.ErrGone) || errors.Is(err, datadir.ErrClosed) {
-			continue // deleted or replaced during the assessment; the next call assesses it again
-		}
-		if err != nil {
-			// A range that cannot be read is repaired when a reader or the background check has found it.
-			if !vfs.IsUnreadable(err) && !errors.Is(err, segment.ErrDamaged) {
-				c.markUncleanable(tp)
-			}
-			errs = append(errs, fmt.Errorf("assess %s for compaction: %w", tp, err))
-			continue
-		}
-		if l.checkpointInvalid {
-			if !log.Config().Delete {
-				c.opts.Logger.Warn("cleaner checkpoint is outside the log's offset range, compaction starts over", "partition", tp, "offset", checkpoint)
-			}
-			errs = append(errs, c.SetCheckpoint(log.DataDir(), tp, l.firstDirtyOffset))
-		}
-		if l.totalBytes() == 0 {
-			continue
-		}
-		status.MaxDirtyRatio = max(status.MaxDirtyRatio, l.dirtyRatio())
-		status.MaxOverdue = max(status.MaxOverdue, time.Duration(l.overdueMs)*time.Millisecond)
-		l.isDueForHold = c.isDueForHold(l)
-		if l.isDue() && (filthiest == nil || l.dirtyRatio() > filthiest.dirtyRatio()) {
-			filthiest = l
-		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(present) > 0 {
-		for tp := range c.uncleanable {
-			if _, ok := present[tp]; !ok {
-				delete(c.uncleanable, tp) // its log has been deleted
-			}
-		}
-	}
-	status.UncleanableCount = len(c.uncleanable)
-	status.LastPass, status.LastPassDuration, status.LastMapUtilization = c.status.LastPass, c.status.LastPassDuration, c.status.LastMapUtilization
-	c.status = status
-	// The log may have been paused, or claimed by another goroutine, since it was assessed.
-	if filthiest != nil && !c.tryClaimLocked(filthiest.partition) {
-		filthiest = nil
-	}
-	return filthiest, errors.Join(errs...)
-}
-
-func (c *Cleaner) hasUncleanable() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.uncleanable) > 0
-}
-
-// mayClean reports whether the cleaner may work on a log now, and returns the log's first dirty offset from the
-// checkpoint.
-func (c *Cleaner) mayClean(log Log, tp protocol.TopicPartition) (checkpoint int64, hasCheckpoint, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	dir := c.dirs[log.DataDir()]
-	if dir == nil || c.partitions[tp] != nil {
-		return 0, false, false
-	}
-	if _, bad := c.uncleanable[tp]; bad {
-		return 0, false, false
-	}
-	checkpoint, hasCheckpoint = dir.offsets[tp]
-	return checkpoint, hasCheckpoint, true
 }
 
 func (c *Cleaner) tryClaimLocked(tp protocol.TopicPartition) bool {
@@ -397,12 +273,6 @@ func (c *Cleaner) release(tp protocol.TopicPartition) (stopped bool) {
 	return stopped
 }
 
-func (c *Cleaner) markUncleanable(tp protocol.TopicPartition) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.uncleanable[tp] = struct{}{}
-}
-
 // compact runs one pass over a log that grabFilthiest has claimed.
 func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -413,9 +283,9 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	started := c.opts.Now()
 	settings, _ := c.currentSettings()
 	// A pass can take hours, so it leaves half of the free memory to others.
-	dedupeBytes := min(settings.dedupeBufferSize, max(settings.memory.Limit()/2, settings.memory.Reserve())) / int64(settings.threads)
-	settings.memory.Add(dedupeBytes)
-	defer settings.memory.Add(-dedupeBytes)
+	dedupeBytes := min(settings.DedupeBufferSize, max(settings.Memory.Limit()/2, settings.Memory.Reserve())) / int64(settings.Threads)
+	settings.Memory.Add(dedupeBytes)
+	defer settings.Memory.Add(-dedupeBytes)
 	var seed [16]byte
 	c.opts.Rand(seed[:])
 	pass := &cleanerPass{
@@ -427,7 +297,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 		nowMs:                  started.UnixMilli(),
 		aheadMs:                max(0, started.UnixMilli()-c.opts.ExpiryTime().UnixMilli()),
 		offsets:                offsetmap.New(dedupeBytes, c.opts.LoadFactor, seed),
-		buffer:                 make([]byte, max(settings.ioBufferSize/settings.threads/2, 1024)),
+		buffer:                 make([]byte, max(settings.IOBufferSize/settings.Threads/2, 1024)),
 		throttle:               func(bytes int) error { return c.throttle(ctx, bytes) },
 		slice:                  c.opts.Scheduler.Begin(),
 		stopped:                func() error { return c.checkStopped(ctx, l.partition) },
@@ -443,24 +313,23 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	}
 	l.log.EndCompaction()
 	if err == nil {
-		// A truncation calls Pause first, which waits until this pass has ended. So the checkpoint is never written
+		// A truncation calls PauseFor first, which waits until this pass has ended. So the checkpoint is never written
 		// for a log that was truncated during the pass.
 		err = c.setCheckpointUnlessStopped(l.log.DataDir(), l.partition, max(next, l.firstDirtyOffset))
-		c.recordHold(l.partition, &pass.removals)
+		c.recordHold(l.partition, pass.removals.held)
 	}
 	stopped := c.release(l.partition)
 	c.mu.Lock()
-	c.status.LastPass, c.status.LastPassDuration = pass.stats, c.opts.Now().Sub(started)
-	c.status.LastMapUtilization = pass.offsets.Utilization()
+	c.status.LastPassDuration, c.status.LastMapUtilization = c.opts.Now().Sub(started), pass.offsets.Utilization()
 	c.mu.Unlock()
 	switch {
 	case err == nil:
 		s := &pass.stats
-		c.opts.Logger.Info("compacted log", "partition", l.partition, "from", l.firstDirtyOffset, "to", next, "keys", s.Keys,
-			"recordsRead", s.RecordsRead, "recordsKept", s.RecordsKept, "bytesRead", s.BytesRead, "bytesWritten", s.BytesWritten)
-		if g := &pass.removals; g.heldRecords > 0 {
+		c.opts.Logger.Info("compacted log", "partition", l.partition, "from", l.firstDirtyOffset, "to", next, "keys", pass.offsets.Len(),
+			"recordsRead", s.recordsRead, "recordsKept", s.recordsKept, "bytesRead", s.bytesRead, "bytesWritten", s.bytesWritten)
+		if held := pass.removals.held; held.records > 0 {
 			c.opts.Logger.Info("kept expired tombstones and transaction markers that a replica still needs", "partition", l.partition,
-				"records", g.heldRecords, "broker", g.limit.Replica)
+				"records", held.records, "broker", held.replica)
 		}
 		return nil
 	case errors.Is(err, errCleaningAborted), stopped, ctx.Err() != nil, errors.Is(err, datadir.ErrClosed), errors.Is(err, segment.ErrGone):
@@ -468,7 +337,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	}
 	err = fmt.Errorf("compact %s: %w", l.partition, err)
 	switch {
-	case vfs.IsUnreadable(err): // the range was readable when the pass verified it; the next pass notes it as damage
+	case vfs.IsUnreadable(err): // the range was readable when the pass verified it; the next pass lists it as damage
 	case vfs.IsDiskError(err):
 		c.opts.OnDirFailure(l.log.DataDir(), err)
 	case vfs.IsDescriptorOrMemoryShortage(err), vfs.IsDiskFull(err), errors.Is(err, segment.ErrDamaged): // a later pass will retry
@@ -488,7 +357,7 @@ func (c *Cleaner) checkStopped(ctx context.Context, tp protocol.TopicPartition) 
 	return nil
 }
 
-// deleteOldSegments applies retention to the compacted logs. The [Manager] applies retention to all other logs. It skips
+// deleteOldSegments applies retention to the compacted logs. The manager applies retention to all other logs. It skips
 // the compacted ones because the cleaner may be replacing their segments at the same time.
 func (c *Cleaner) deleteOldSegments(ctx context.Context) error {
 	var errs []error
@@ -500,7 +369,7 @@ func (c *Cleaner) deleteOldSegments(ctx context.Context) error {
 		if !log.Config().Compact {
 			continue
 		}
-		if _, _, ok := c.mayClean(log, tp); !ok {
+		if _, _, ok := c.mayClean(log); !ok {
 			continue
 		}
 		c.mu.Lock()
@@ -525,10 +394,13 @@ func (c *Cleaner) Status() Status {
 	return c.status
 }
 
-// Pause keeps a partition from being compacted. It stops a pass that is under way and returns when that has ended.
-// Each Pause needs a Resume. A log must be paused before it is truncated, moved or deleted. The caller must hold no
-// lock that the log's methods take.
-func (c *Cleaner) Pause(tp protocol.TopicPartition) {
+// PauseFor keeps a partition from being compacted. It stops a pass that is under way and returns when that has ended.
+// The pause lasts until the caller calls resume or [Cleaner.Resume]. A log must be paused before it is truncated, moved or deleted. The
+// caller must hold no lock that the log's methods take.
+func (c *Cleaner) PauseFor(tp protocol.TopicPartition) (resume func()) {
+	if c == nil {
+		return func() {}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.partitions[tp]
@@ -544,10 +416,14 @@ func (c *Cleaner) Pause(tp protocol.TopicPartition) {
 		}
 		c.changed.Wait()
 	}
+	return func() { c.Resume(tp) }
 }
 
-// Resume undoes one Pause.
+// Resume undoes one PauseFor.
 func (c *Cleaner) Resume(tp protocol.TopicPartition) {
+	if c == nil {
+		return
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.partitions[tp]
@@ -560,31 +436,15 @@ func (c *Cleaner) Resume(tp protocol.TopicPartition) {
 	}
 }
 
-// PauseFor is [Cleaner.Pause] until the returned function is called. c is nil if compaction is off.
-func (c *Cleaner) PauseFor(tp protocol.TopicPartition) (resume func()) {
-	if c == nil {
-		return func() {}
-	}
-	c.Pause(tp)
-	return func() { c.Resume(tp) }
-}
-
 // AwaitPasses waits until no log is being worked on, and reports whether one was.
 func (c *Cleaner) AwaitPasses() (waited bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.isBusyLocked() {
+	for slices.ContainsFunc(slices.Collect(maps.Values(c.partitions)), func(s *cleanerState) bool { return s.busy }) {
 		waited = true
 		c.changed.Wait()
 	}
 	return waited
 }
 
-func (c *Cleaner) isBusyLocked() bool {
-	for _, s := range c.partitions {
-		if s.busy {
-			return true
-		}
-	}
-	return false
-}
+var errCleaningAborted = errors.New("compaction was stopped")

@@ -403,7 +403,7 @@ func TestPauseStopsAPassAndKeepsTheCheckpoint(t *testing.T) {
 	l.onRead = func() {
 		reads++
 		if reads == 20 {
-			go func() { c.Pause(l.partition); close(paused) }()
+			go func() { c.PauseFor(l.partition); close(paused) }()
 			testkit.Eventually(t, "the request to pause", func() bool { return pauseAsked(c, l.partition) })
 		}
 	}

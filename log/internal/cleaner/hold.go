@@ -35,10 +35,7 @@ type removalGate struct {
 	isAsked bool
 	limit   RemovalLimit
 	err     error // of permit
-
-	heldRecords int64
-	firstHeld   int64 // offset
-	lastHeld    int64 // offset
+	held    hold
 }
 
 // mayRemove is called for each expired tombstone and marker, in log order.
@@ -53,11 +50,11 @@ func (g *removalGate) mayRemove(offset int64) bool {
 	if offset < g.limit.Offset {
 		return true
 	}
-	if g.heldRecords == 0 {
-		g.firstHeld = offset
+	if g.held.records == 0 {
+		g.held.firstOffset, g.held.replica = offset, g.limit.Replica
 	}
-	g.heldRecords++
-	g.lastHeld = offset
+	g.held.records++
+	g.held.lastOffset = offset
 	return false
 }
 
@@ -76,17 +73,16 @@ type hold struct {
 const maxHoldRetry = time.Hour
 
 // recordHold records the result of a complete pass. The caller has claimed the partition.
-func (c *Cleaner) recordHold(tp protocol.TopicPartition, g *removalGate) {
+func (c *Cleaner) recordHold(tp protocol.TopicPartition, h hold) {
 	now := c.opts.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if g.heldRecords == 0 {
+	if h.records == 0 {
 		delete(c.holds, tp)
 		return
 	}
-	c.holds[tp] = &hold{
-		records: g.heldRecords, firstOffset: g.firstHeld, lastOffset: g.lastHeld, replica: g.limit.Replica, since: now, retryAt: now.Add(c.settings.backoff),
-	}
+	h.since, h.retryAt = now, now.Add(c.settings.Backoff)
+	c.holds[tp] = &h
 }
 
 // retryHolds asks again for the limits of logs with a hold. Otherwise a log without new records would never get another pass.
@@ -101,8 +97,7 @@ func (c *Cleaner) retryHolds(ctx context.Context) {
 	var due []*hold
 	var queries []RemovalQuery
 	for log := range c.opts.Logs {
-		h := c.takeDueHold(log, now)
-		if h != nil {
+		if h := c.takeDueHold(log, now); h != nil {
 			due = append(due, h)
 			queries = append(queries, RemovalQuery{Partition: log.Partition(), Wanted: h.lastOffset + 1})
 		}
@@ -133,7 +128,7 @@ func (c *Cleaner) takeDueHold(log Log, now time.Time) *hold {
 	if h.isReleased || now.Before(h.retryAt) {
 		return nil
 	}
-	h.retryAt = now.Add(max(c.settings.backoff, min(now.Sub(h.since)/2, maxHoldRetry)))
+	h.retryAt = now.Add(max(c.settings.Backoff, min(now.Sub(h.since)/2, maxHoldRetry)))
 	return h
 }
 

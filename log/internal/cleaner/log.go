@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Log is the part of a [Log] that compaction uses.
+// Log is what compaction uses of a log. Package replica implements it.
 type Log interface {
 	Partition() protocol.TopicPartition
 	DataDir() string // the data directory, which holds the cleaner's checkpoint file
@@ -91,10 +91,9 @@ type CleanedSegment interface {
 	producer.AbortedTxnAppender
 
 	Size() int64
-	// Append writes whole batches and updates the indexes. lastOffset is the last offset of the last batch. maxTimestamp
-	// is the largest timestamp in the batches, and offsetOfMaxTimestamp is the last offset of the batch that has it.
-	// Append does not retain batches.
-	Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp int64, batches []byte) error
+	// AppendBatches writes whole batches, which end at lastOffset, and updates the indexes. It does not retain batches.
+	AppendBatches(lastOffset int64, batches []byte) error
+	Append(lastOffset, _, _ int64, batches []byte) error // the same; only a test of package log still calls it
 	// Seal completes the indexes, syncs all files, and sets their modification time to modified.
 	Seal(modified time.Time) error
 	// Discard closes and deletes the files. It may be called at any time except after a successful ReplaceSegments.

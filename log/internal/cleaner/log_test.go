@@ -178,7 +178,7 @@ func (s *MemorySegment) AppendAbortedTxn(t index.AbortedTxn) error {
 	return nil
 }
 
-func (s *MemorySegment) Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp int64, batches []byte) error {
+func (s *MemorySegment) AppendBatches(lastOffset int64, batches []byte) error {
 	next := int64(-1)
 	done, _, err := EachBatch(batches, func(h *protocol.RecordBatch, _ []byte) error { next = h.NextOffset(); return nil })
 	if err != nil || done < len(batches) || next-1 != lastOffset {
@@ -186,6 +186,10 @@ func (s *MemorySegment) Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp in
 	}
 	s.batches = append(s.batches, batches...)
 	return nil
+}
+
+func (s *MemorySegment) Append(lastOffset, _, _ int64, batches []byte) error {
+	return s.AppendBatches(lastOffset, batches)
 }
 
 func (s *MemorySegment) Seal(modified time.Time) error {

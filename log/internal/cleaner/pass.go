@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
+	"sort"
 
 	"github.com/barnabas-broker/barnabas/internal/base/timeslice"
 	"github.com/barnabas-broker/barnabas/log/internal/offsetmap"
@@ -13,14 +15,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// CleanStats counts what one compaction of a log did.
-type CleanStats struct {
-	MapBytesRead int64 // bytes read while building the offset map
-	BytesRead    int64 // bytes read while rewriting the segments
-	BytesWritten int64
-	RecordsRead  int64
-	RecordsKept  int64
-	Keys         int // number of keys in the offset map
+// passStats counts what one compaction of a log did.
+type passStats struct {
+	bytesRead    int64 // bytes read while rewriting the segments
+	bytesWritten int64
+	recordsRead  int64
+	recordsKept  int64
 }
 
 // cleanerPass is one compaction of one log. Its memory, mostly the offset map, is allocated for the pass and freed
@@ -42,7 +42,7 @@ type cleanerPass struct {
 	throttle               func(bytes int) error
 	stopped                func() error
 	slice                  timeslice.Slice // the pass holds no lock between its steps
-	stats                  CleanStats
+	stats                  passStats
 
 	baseOffsets []int64                       // of the segments when the pass began to read; see verifyingVisitor
 	lostBytes   map[int64][]segment.ByteRange // of each segment that has been verified, by its base offset
@@ -53,7 +53,6 @@ func (p *cleanerPass) clean() (nextDirtyOffset int64, err error) {
 	if err := p.buildOffsetMap(); err != nil {
 		return 0, fmt.Errorf("build offset map: %w", err)
 	}
-	p.stats.Keys = p.offsets.Len()
 	endOffset := p.offsets.LatestOffset() + 1
 
 	segments := p.log.CleanableSegments()
@@ -77,17 +76,10 @@ func segmentsIn(segments []Segment, from, to int64) []Segment {
 	if from >= to {
 		return nil
 	}
-	first := 0
-	for i, s := range segments {
-		if s.BaseOffset() <= from {
-			first = i
-		}
+	countBelow := func(offset int64) int {
+		return sort.Search(len(segments), func(i int) bool { return segments[i].BaseOffset() >= offset })
 	}
-	end := first
-	for end < len(segments) && segments[end].BaseOffset() < to {
-		end++
-	}
-	return segments[first:end]
+	return segments[max(countBelow(from+1)-1, 0):countBelow(to)]
 }
 
 func (p *cleanerPass) buildOffsetMap() error {
@@ -98,17 +90,17 @@ func (p *cleanerPass) buildOffsetMap() error {
 	}
 	txns := newCleanedTransactions()
 	txns.addAborted(aborted)
-	for i, segment := range dirty {
+	for i, s := range dirty {
 		next := p.firstUncleanableOffset
 		if i+1 < len(dirty) {
 			next = dirty[i+1].BaseOffset()
 		}
-		err := p.mapSegment(segment, txns)
+		err := p.mapSegment(s, txns)
 		if errors.Is(err, errMapFull) {
 			return nil // the next pass handles the rest
 		}
 		if err != nil {
-			return fmt.Errorf("segment %d: %w", segment.BaseOffset(), err)
+			return fmt.Errorf("segment %d: %w", s.BaseOffset(), err)
 		}
 		p.offsets.RaiseLatest(next - 1) // the segment's last record may be below this offset
 	}
@@ -120,14 +112,14 @@ const recordsPerYield = 64
 
 var errMapFull = errors.New("offset map is full")
 
-func (p *cleanerPass) mapSegment(segment Segment, txns *cleanedTransactions) error {
-	position, err := segment.PositionBefore(p.firstDirtyOffset)
+func (p *cleanerPass) mapSegment(s Segment, txns *cleanedTransactions) error {
+	position, err := s.PositionBefore(p.firstDirtyOffset)
 	if err != nil {
 		return err
 	}
 	var records protocol.RecordsBuffer
 	walked := 0
-	return p.readBatches(segment, position, &p.stats.MapBytesRead, func(h *protocol.RecordBatch, batch []byte) error {
+	return p.readBatches(s, position, func(h *protocol.RecordBatch, batch []byte) error {
 		h, batch, err := p.opener.Open(p.log.Config(), p.partition, h, batch)
 		if err != nil {
 			return err
@@ -161,25 +153,24 @@ func (p *cleanerPass) mapSegment(segment Segment, txns *cleanedTransactions) err
 
 // readBatches verifies each batch of the segment from position on, and calls fn for it. If flush is not nil, it is called after each
 // full read buffer has been processed. It leaves out damaged bytes whose loss is accepted.
-func (p *cleanerPass) readBatches(segment Segment, position int64, bytesRead *int64,
-	fn func(h *protocol.RecordBatch, batch []byte) error, flush func() error) error {
-	size := segment.Size()
-	lost, err := p.verifySegment(segment)
+func (p *cleanerPass) readBatches(s Segment, position int64, fn BatchVisitor, flush func() error) error {
+	size := s.Size()
+	lost, err := p.verifySegment(s)
 	if err != nil {
 		return err
 	}
-	fn = p.verifyingVisitor(segment, fn)
+	fn = p.verifyingVisitor(s, fn)
 	for _, r := range lost {
-		if err := p.readRange(segment, position, r.From, bytesRead, fn, flush); err != nil {
+		if err := p.readRange(s, position, r.From, fn, flush); err != nil {
 			return err
 		}
 		position = max(position, r.To)
 	}
-	return p.readRange(segment, position, size, bytesRead, fn, flush)
+	return p.readRange(s, position, size, fn, flush)
 }
 
 // readRange is readBatches for the batches between two positions. The buffer grows temporarily if a batch does not fit.
-func (p *cleanerPass) readRange(segment Segment, position, size int64, bytesRead *int64, fn BatchVisitor, flush func() error) error {
+func (p *cleanerPass) readRange(s Segment, position, size int64, fn BatchVisitor, flush func() error) error {
 	usual := p.buffer
 	defer func() { p.buffer = usual }()
 	for position < size {
@@ -188,7 +179,7 @@ func (p *cleanerPass) readRange(segment Segment, position, size int64, bytesRead
 		}
 		p.slice.Yield()
 		b := p.buffer[:min(int64(len(p.buffer)), size-position)]
-		if n, err := segment.ReadAt(b, position); n < len(b) {
+		if n, err := s.ReadAt(b, position); n < len(b) {
 			if err == nil || errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}
@@ -211,7 +202,6 @@ func (p *cleanerPass) readRange(segment Segment, position, size int64, bytesRead
 			return fmt.Errorf("position %d: %w", position+int64(done), err)
 		}
 		position += int64(done)
-		*bytesRead += int64(done)
 		if flush != nil {
 			if err := flush(); err != nil {
 				return err
@@ -223,7 +213,7 @@ func (p *cleanerPass) readRange(segment Segment, position, size int64, bytesRead
 
 // EachBatch calls fn for each whole batch in b. done is the total size of those batches. If b ends in the middle of a
 // batch, need is the number of bytes required to make progress with it.
-func EachBatch(b []byte, fn func(h *protocol.RecordBatch, batch []byte) error) (done, need int, err error) {
+func EachBatch(b []byte, fn BatchVisitor) (done, need int, err error) {
 	var h protocol.RecordBatch // declared once, because passing it to fn moves it to the heap
 	for done < len(b) {
 		_, _, size, err := protocol.PeekBatch(b[done:])
@@ -293,10 +283,7 @@ func (p *cleanerPass) cleanGroup(group []Segment, txns *cleanedTransactions, leg
 		}
 	}()
 	txns.index = cleaned
-	size := int64(0)
-	for _, segment := range group {
-		size += segment.Size()
-	}
+	size := totalSize(group)
 	p.hasRoomToSeal = size+size/protocol.BatchOverhead*protocol.SealOverhead <= math.MaxInt32
 	filter := &batchFilter{
 		offsets:           p.offsets,
@@ -310,23 +297,23 @@ func (p *cleanerPass) cleanGroup(group []Segment, txns *cleanedTransactions, leg
 		stats:             &p.stats,
 		slice:             &p.slice,
 	}
-	for i, segment := range group {
+	for i, s := range group {
 		// Load all aborted transactions of the segment, even if it has been compacted before. The transaction index of the
 		// new segment is built from them.
 		var next int64
 		if i+1 < len(group) {
 			next = group[i+1].BaseOffset()
-		} else if next, err = segment.NextOffset(); err != nil {
+		} else if next, err = s.NextOffset(); err != nil {
 			return err
 		}
-		aborted, err := p.log.AbortedTxnsIn(segment.BaseOffset(), next)
+		aborted, err := p.log.AbortedTxnsIn(s.BaseOffset(), next)
 		if err != nil {
 			return err
 		}
 		txns.addAborted(aborted)
-		filter.keepLegacyDeletes = segment.LastModified().UnixMilli() > legacyHorizonMs
-		if err := p.cleanSegment(segment, cleaned, filter); err != nil {
-			return fmt.Errorf("segment %d: %w", segment.BaseOffset(), err)
+		filter.keepLegacyDeletes = s.LastModified().UnixMilli() > legacyHorizonMs
+		if err := p.cleanSegment(s, cleaned, filter); err != nil {
+			return fmt.Errorf("segment %d: %w", s.BaseOffset(), err)
 		}
 	}
 	if err := cleaned.Seal(group[len(group)-1].LastModified()); err != nil {
@@ -340,31 +327,29 @@ func (p *cleanerPass) cleanGroup(group []Segment, txns *cleanedTransactions, leg
 // offset.
 const cleanedPieceSize = 16 << 10
 
-func (p *cleanerPass) cleanSegment(segment Segment, cleaned CleanedSegment, filter *batchFilter) error {
+func (p *cleanerPass) cleanSegment(s Segment, cleaned CleanedSegment, filter *batchFilter) error {
 	p.output = p.output[:0]
-	lastOffset, maxTimestamp, offsetOfMax := int64(-1), int64(-1), int64(-1)
+	var lastOffset int64 // of p.output
 	flush := func() error {
 		if len(p.output) == 0 {
 			return nil
 		}
 		p.slice.Yield()
-		if err := cleaned.Append(lastOffset, maxTimestamp, offsetOfMax, p.output); err != nil {
+		if err := cleaned.AppendBatches(lastOffset, p.output); err != nil {
 			return err
 		}
 		written := len(p.output)
-		p.stats.BytesWritten += int64(written)
-		p.output, maxTimestamp, offsetOfMax = p.output[:0], -1, -1
+		p.stats.bytesWritten += int64(written)
+		p.output = p.output[:0]
 		return p.throttle(written)
 	}
-	return p.readBatches(segment, 0, &p.stats.BytesRead, func(h *protocol.RecordBatch, batch []byte) error {
-		output, kept, ok, err := p.filterBatch(filter, h, batch)
-		if err != nil || !ok {
+	return p.readBatches(s, 0, func(h *protocol.RecordBatch, batch []byte) error {
+		p.stats.bytesRead += int64(len(batch))
+		output, last, err := p.filterBatch(filter, h, batch)
+		if err != nil || len(output) == len(p.output) {
 			return err
 		}
-		p.output, lastOffset = output, kept.lastOffset
-		if kept.maxTimestamp > maxTimestamp {
-			maxTimestamp, offsetOfMax = kept.maxTimestamp, kept.lastOffset
-		}
+		p.output, lastOffset = output, last
 		if len(p.output) >= cleanedPieceSize {
 			return flush()
 		}
@@ -374,43 +359,76 @@ func (p *cleanerPass) cleanSegment(segment Segment, cleaned CleanedSegment, filt
 
 // filterBatch returns p.output with the part of a stored batch that is kept, as [batchFilter.filter] does. In an encrypted topic
 // it seals that part, also if the batch is older than the topic's key.
-func (p *cleanerPass) filterBatch(filter *batchFilter, h *protocol.RecordBatch, stored []byte) ([]byte, keptBatch, bool, error) {
+func (p *cleanerPass) filterBatch(filter *batchFilter, h *protocol.RecordBatch, stored []byte) ([]byte, int64, error) {
 	cfg := p.log.Config() // p.config may be older than the batch and its key
 	h, batch, err := p.opener.Open(cfg, p.partition, h, stored)
 	if err != nil {
-		return nil, keptBatch{}, false, err
+		return nil, -1, err
 	}
-	output, kept, ok, err := filter.filter(p.output, h, batch)
+	output, last, err := filter.filter(p.output, h, batch)
 	mustSeal := cfg.Cipher != nil && h.Magic >= 2 && (protocol.IsSealed(stored) || p.hasRoomToSeal)
-	if err != nil || !ok || !mustSeal {
-		return output, kept, ok, err
+	if err != nil || len(output) == len(p.output) || !mustSeal {
+		return output, last, err
 	}
 	output, survivor := output[:len(p.output)], output[len(p.output):]
 	if protocol.IsSealed(stored) && bytes.Equal(survivor, batch) {
-		return append(output, stored...), kept, true, nil
+		return append(output, stored...), last, nil
 	}
 	survivor = append(batch[:0], survivor...) // the opened copy is no longer needed
-	return protocol.AppendSealed(output, survivor, p.partition, cfg.Cipher), kept, true, nil
+	return protocol.AppendSealed(output, survivor, p.partition, cfg.Cipher), last, nil
 }
 
-// Pruner removes values from batches that are not in a log yet, as a pass over the log would have removed them. It keeps all tombstones.
-type Pruner struct {
-	pass   cleanerPass
-	filter batchFilter
+// Compaction deletes records because of the keys and offsets of other records, and because of the transaction indexes. So it
+// verifies all three. A pass that finds damaged batches fails, and the log is compacted again when they are repaired or given up.
+// After a wrong transaction index, it is not compacted before the next start.
+
+// verifySegment verifies a whole segment before the pass uses any of its batches, and returns the bytes to leave out. A rewrite would
+// otherwise hide what only the neighbors of a batch or the index show, such as a short file.
+func (p *cleanerPass) verifySegment(s Segment) ([]segment.ByteRange, error) {
+	if lost, isVerified := p.lostBytes[s.BaseOffset()]; isVerified {
+		return lost, nil
+	}
+	lost, err := s.Verify(func(bytes int) error {
+		p.slice.Yield()
+		if err := p.stopped(); err != nil {
+			return err
+		}
+		return p.throttle(bytes)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if p.lostBytes == nil {
+		p.lostBytes = make(map[int64][]segment.ByteRange)
+	}
+	p.lostBytes[s.BaseOffset()] = lost
+	return lost, nil
 }
 
-// NewPruner returns a pruner for the values that the given tombstones delete.
-func NewPruner(log Log, tombstones *offsetmap.Map, nowMs int64) *Pruner {
-	p := &Pruner{pass: cleanerPass{log: log, partition: log.Partition().Partition, hasRoomToSeal: true}}
-	p.filter = batchFilter{offsets: tombstones, txns: newCleanedTransactions(), lastRecords: log.LastRecordsOfProducers(), nowMs: nowMs,
-		expiryMs: math.MinInt64, deleteRetentionMs: log.Config().DeleteRetention.Milliseconds(), keepLegacyDeletes: true,
-		stats: &p.pass.stats, slice: new(timeslice.Slice)}
-	return p
-}
+// BatchVisitor is called with a stored batch and its header.
+type BatchVisitor func(h *protocol.RecordBatch, batch []byte) error
 
-// Append appends what is left of a stored batch to dst.
-func (p *Pruner) Append(dst []byte, h *protocol.RecordBatch, stored []byte) ([]byte, error) {
-	p.pass.output = dst
-	dst, _, _, err := p.pass.filterBatch(&p.filter, h, stored)
-	return dst, err
+// verifyingVisitor returns a visitor for consecutive batches of a segment, which passes them to visit until one is damaged. No
+// checksum covers a base offset, but a wrong one that changes the order of records overlaps a neighbor or leaves the segment.
+func (p *cleanerPass) verifyingVisitor(s Segment, visit BatchVisitor) BatchVisitor {
+	if p.baseOffsets == nil {
+		for _, s := range p.log.CleanableSegments() {
+			p.baseOffsets = append(p.baseOffsets, s.BaseOffset())
+		}
+	}
+	next, limit := s.BaseOffset(), int64(math.MaxInt64)
+	if i, _ := slices.BinarySearch(p.baseOffsets, next+1); i < len(p.baseOffsets) {
+		limit = p.baseOffsets[i]
+	}
+	return func(h *protocol.RecordBatch, batch []byte) error {
+		p.slice.Yield()
+		if err := protocol.CheckCRC(batch); err != nil {
+			return fmt.Errorf("batch at offset %d: %w", h.BaseOffset, err)
+		}
+		if h.BaseOffset < next || h.LastOffset() >= limit {
+			return fmt.Errorf("%w: %d to %d, not within %d to %d", segment.ErrBatchOffsets, h.BaseOffset, h.LastOffset(), next, limit-1)
+		}
+		next = h.NextOffset()
+		return visit(h, batch)
+	}
 }

@@ -1,9 +1,15 @@
 package cleaner
 
 import (
+	"errors"
+	"fmt"
+	"maps"
 	"math"
+	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -23,12 +29,9 @@ type logToClean struct {
 
 func (l *logToClean) totalBytes() int64 { return l.cleanBytes + l.cleanableBytes }
 
-// dirtyRatio returns the dirty ratio: the cleanable bytes as a fraction of the clean and cleanable bytes together.
+// dirtyRatio returns the cleanable bytes as a fraction of the clean and cleanable bytes together.
 func (l *logToClean) dirtyRatio() float64 {
-	if l.totalBytes() == 0 {
-		return 0
-	}
-	return float64(l.cleanableBytes) / float64(l.totalBytes())
+	return float64(l.cleanableBytes) / float64(max(l.totalBytes(), 1))
 }
 
 func (l *logToClean) isDue() bool {
@@ -101,8 +104,7 @@ func compactionOverdueMs(dirty []Segment, cleanUntilMs int64) (int64, error) {
 	return max(cleanUntilMs-earliest, 0), nil
 }
 
-func totalSize(segments []Segment) int64 {
-	total := int64(0)
+func totalSize(segments []Segment) (total int64) {
 	for _, s := range segments {
 		total += s.Size()
 	}
@@ -123,4 +125,92 @@ func (c *Cleaner) reassessAfterClaim(old *logToClean) *logToClean {
 		return nil
 	}
 	return l
+}
+
+// grabFilthiest checks how much there is to compact in each log. Among those that are due for compaction, by dirty ratio
+// or by age, it claims and returns the one with the highest dirty ratio.
+func (c *Cleaner) grabFilthiest() (*logToClean, error) {
+	nowMs := c.opts.ExpiryTime().UnixMilli()
+	var maxDirtyRatio float64
+	var maxOverdueMs int64
+	var filthiest *logToClean
+	var errs []error
+	present := make(map[protocol.TopicPartition]bool)
+	for log := range c.opts.Logs {
+		tp := log.Partition()
+		if c.hasUncleanable() {
+			present[tp] = true
+		}
+		checkpoint, hasCheckpoint, ok := c.mayClean(log)
+		if !ok || !log.Config().Compact {
+			continue
+		}
+		log.RollIfOverdue(nowMs)
+		if len(log.Damage()) > 0 {
+			continue // a pass would remove tombstones whose older values come back with the repair
+		}
+		l, err := findCleanable(log, checkpoint, hasCheckpoint, nowMs)
+		if errors.Is(err, segment.ErrGone) || errors.Is(err, datadir.ErrClosed) {
+			continue // deleted or replaced during the assessment; the next call assesses it again
+		}
+		if err != nil {
+			// A range that cannot be read is repaired when a reader or the background check has found it.
+			if !vfs.IsUnreadable(err) && !errors.Is(err, segment.ErrDamaged) {
+				c.markUncleanable(tp)
+			}
+			errs = append(errs, fmt.Errorf("assess %s for compaction: %w", tp, err))
+			continue
+		}
+		if l.checkpointInvalid {
+			if !log.Config().Delete {
+				c.opts.Logger.Warn("cleaner checkpoint is outside the log's offset range, compaction starts over", "partition", tp, "offset", checkpoint)
+			}
+			errs = append(errs, c.SetCheckpoint(log.DataDir(), tp, l.firstDirtyOffset))
+		}
+		if l.totalBytes() == 0 {
+			continue
+		}
+		maxDirtyRatio, maxOverdueMs = max(maxDirtyRatio, l.dirtyRatio()), max(maxOverdueMs, l.overdueMs)
+		l.isDueForHold = c.isDueForHold(l)
+		if l.isDue() && (filthiest == nil || l.dirtyRatio() > filthiest.dirtyRatio()) {
+			filthiest = l
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(present) > 0 {
+		maps.DeleteFunc(c.uncleanable, func(tp protocol.TopicPartition, _ bool) bool { return !present[tp] }) // their logs have been deleted
+	}
+	c.status.MaxDirtyRatio, c.status.MaxOverdue = maxDirtyRatio, time.Duration(maxOverdueMs)*time.Millisecond
+	c.status.UncleanableCount = len(c.uncleanable)
+	// The log may have been paused, or claimed by another goroutine, since it was assessed.
+	if filthiest != nil && !c.tryClaimLocked(filthiest.partition) {
+		filthiest = nil
+	}
+	return filthiest, errors.Join(errs...)
+}
+
+func (c *Cleaner) hasUncleanable() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.uncleanable) > 0
+}
+
+// mayClean reports whether the cleaner may work on a log now, and returns the log's first dirty offset from the
+// checkpoint.
+func (c *Cleaner) mayClean(log Log) (checkpoint int64, hasCheckpoint, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	tp, dir := log.Partition(), c.dirs[log.DataDir()]
+	if dir == nil || c.partitions[tp] != nil || c.uncleanable[tp] {
+		return 0, false, false
+	}
+	checkpoint, hasCheckpoint = dir.offsets[tp]
+	return checkpoint, hasCheckpoint, true
+}
+
+func (c *Cleaner) markUncleanable(tp protocol.TopicPartition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.uncleanable[tp] = true
 }

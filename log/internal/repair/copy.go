@@ -15,14 +15,74 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+// Copy is what another replica has of the offsets that a repair has asked for. See [Target.Repair].
+type Copy struct {
+	// Has is the first run of the wanted offsets that the replica can serve, as far as it knows. It is empty if there is none.
+	Has segment.OffsetRange
+	// Batches are stored batches from Has.From on. The replica has no other batch below Next. The first batch may begin before Has.From,
+	// and the last may end after Has.To.
+	Batches []byte
+	Next    int64
+	// The replica's record at AnchorOffset is from the leader epoch AnchorEpoch. Two logs that have the same epoch at one offset have the same
+	// history up to there. AnchorOffset is at least Next-1.
+	AnchorOffset int64
+	AnchorEpoch  int32
+	// LastOffset and LastEpoch are a second anchor, as late in the log as possible. A copy of a compacted log learns of an epoch only at its
+	// first surviving batch, so two logs of one history can differ at an offset that one of them lacks.
+	LastOffset    int64
+	LastEpoch     int32
+	HighWatermark int64
+	Bounds        datadir.CompactionBounds
+	// MayHideLoss says that the replica does not check its files for losses, so that a missing segment looks like a gap.
+	MayHideLoss bool
+}
+
+// CopyOfFetch returns the Copy for the response to a Fetch from wanted.From. It is for a replica that has no [replica.Log.ReadCopy], such as
+// one of Apache Kafka. Such a replica sends only committed records, and does not say what its compaction has removed.
+func CopyOfFetch(wanted segment.OffsetRange, batches []byte, highWatermark int64) Copy {
+	c := Copy{HighWatermark: highWatermark, Bounds: datadir.CompactionBounds{RemovedBelow: highWatermark}, MayHideLoss: true}
+	whole := int64(0)
+	for {
+		h, err := segment.ParseHeader(batches[whole:], whole)
+		if err != nil || h.End() > int64(len(batches)) {
+			break
+		}
+		if c.Next <= wanted.To {
+			c.Next, c.AnchorOffset, c.AnchorEpoch = h.LastOffset+1, h.LastOffset, h.Epoch
+		}
+		whole, c.LastOffset, c.LastEpoch = h.End(), h.LastOffset, h.Epoch
+	}
+	if whole == 0 {
+		return Copy{}
+	}
+	c.Has, c.Next = segment.OffsetRange{From: wanted.From, To: min(wanted.To, highWatermark)}, min(c.Next, wanted.To)
+	c.Batches = BatchesBelow(batches[:whole], c.Next)
+	return c
+}
+
+// BatchesBelow returns batches without those that begin at or above offset. It keeps what it cannot parse, for the receiver to reject.
+func BatchesBelow(batches []byte, offset int64) []byte {
+	for pos := int64(0); pos < int64(len(batches)); {
+		h, err := segment.ParseHeader(batches[pos:], pos)
+		if err != nil {
+			break
+		}
+		if h.BaseOffset >= offset {
+			return batches[:pos]
+		}
+		pos = h.End()
+	}
+	return batches
+}
+
 // replacementName is the file in a log's directory that holds the batches of a [replacement]. A start removes it.
 const replacementName = "repair.tmp"
 
 // replacement is the verified copy of a range of offsets that a repair has got from its source.
 type replacement struct {
-	log         *Target
+	*Target
 	read        CopyReader
-	allSources  []CopyReader // only in replica.Log.RepairAsLastResort
+	allSources  []CopyReader // only in Target.RepairAsLastResort
 	truncations uint32       // segment.Set.Truncations when the repair began
 	isWidened   bool         // the source has the damaged offsets, and is asked for others because of compaction
 	from, to    int64        // the offsets that it replaces; they grow to include whole batches
@@ -65,9 +125,14 @@ func newCopyFacts() copyFacts {
 
 func (r *replacement) isLastResort() bool { return r.allSources != nil }
 
+func (r *replacement) offsets() segment.OffsetRange {
+	return segment.OffsetRange{From: r.from, To: r.to}
+}
+
+// NewReplacement begins an empty copy of some offsets. read is nil if the caller adds the batches itself, or has none.
 func (l *Target) NewReplacement(wanted segment.OffsetRange, read CopyReader) (*replacement, error) {
 	r := &replacement{
-		log: l, read: read, from: wanted.From, to: wanted.To, next: wanted.From, path: filepath.Join(l.Files.Dir(), replacementName),
+		Target: l, read: read, from: wanted.From, to: wanted.To, next: wanted.From, path: filepath.Join(l.Files.Dir(), replacementName),
 		copyFacts: newCopyFacts(),
 	}
 	l.Files.Mu.Lock() // waits for a truncation that is under way
@@ -79,19 +144,12 @@ func (l *Target) NewReplacement(wanted segment.OffsetRange, read CopyReader) (*r
 	return r, l.Files.Err()
 }
 
+// Discard removes the file of the copy.
 func (r *replacement) Discard() {
 	if r.file != nil {
 		_ = r.file.Close() // the file is removed
-		_ = vfs.RemoveIfExists(r.log.Files.FS, r.path)
+		_ = vfs.RemoveIfExists(r.Files.FS, r.path)
 	}
-}
-
-// checkUnchangedLocked returns an error if the log has been truncated or closed since the repair began. Its offsets may then mean other records.
-func (r *replacement) checkUnchangedLocked() error {
-	if r.log.Files.Truncations.Load() != r.truncations {
-		return ErrRepairOutdated
-	}
-	return r.log.Files.Err()
 }
 
 // CopyUpTo extends the copy up to the offset end. If untilTxnsEnd is set, it stops as soon as the copy has no open transaction.
@@ -105,8 +163,8 @@ func (r *replacement) CopyUpTo(end int64, untilTxnsEnd bool) error {
 			return err
 		}
 		// A copy that is widened may pass offsets that an operator has given up. It would otherwise wait for them for ever.
-		givenUp := r.log.Files.KnownDamage().PassAccepted(r.next)
-		if c.Has.From < c.Has.To && c.Has.To < end && r.log.Files.KnownDamage().PassAccepted(c.Has.To) > c.Has.To {
+		givenUp := r.Files.KnownDamage().PassAccepted(r.next)
+		if c.Has.From < c.Has.To && c.Has.To < end && r.Files.KnownDamage().PassAccepted(c.Has.To) > c.Has.To {
 			c.Has.To = end // the next response tells what follows them
 		}
 		switch {
@@ -142,7 +200,7 @@ func (r *replacement) CopyUpTo(end int64, untilTxnsEnd bool) error {
 		}
 		r.to = max(r.to, r.next)
 	}
-	if r.to > r.log.Files.LogEndOffset() {
+	if r.to > r.Files.LogEndOffset() {
 		return &NoCopyError{Reason: "its last batch ends after this log"}
 	}
 	return nil
@@ -162,19 +220,18 @@ func (r *replacement) lacksError(lacked segment.OffsetRange) *NoCopyError {
 // records at the same offsets, from a leader that has been replaced. The log's leader epochs have a file of their own, so they are known for
 // the damaged offsets too.
 func (r *replacement) checkHistory(c *Copy, end int64) error {
-	l := r.log
-	last := l.Files.LogEndOffset() - 1
-	if c.LastOffset > c.AnchorOffset && c.LastEpoch >= 0 && l.Files.EpochForOffset(min(c.LastOffset, last)) == c.LastEpoch {
+	last := r.Files.LogEndOffset() - 1
+	if c.LastOffset > c.AnchorOffset && c.LastEpoch >= 0 && r.Files.EpochForOffset(min(c.LastOffset, last)) == c.LastEpoch {
 		c.AnchorOffset, c.AnchorEpoch = c.LastOffset, c.LastEpoch
 	}
-	own := l.Files.EpochForOffset(min(c.AnchorOffset, last))
+	own := r.Files.EpochForOffset(min(c.AnchorOffset, last))
 	if (own >= 0 && own != c.AnchorEpoch) || c.AnchorOffset < c.Next-1 {
 		return &NoCopyError{Reason: fmt.Sprintf("its record at offset %d is from leader epoch %d, not %d", c.AnchorOffset, c.AnchorEpoch, own)}
 	}
 	// The old message formats have no epochs, and the file of epochs may be lost too. Then only committed records are known to be the same.
-	isUnproven := own < 0 && l.Files.HighWatermark() < c.Next
+	isUnproven := own < 0 && r.Files.HighWatermark() < c.Next
 	// If a start has rebuilt the epochs from the batches, an epoch that begins inside the damage seems to begin after it.
-	mayLackEpoch := c.AnchorOffset < end && l.Files.EpochForOffset(min(end, last)) != c.AnchorEpoch
+	mayLackEpoch := c.AnchorOffset < end && r.Files.EpochForOffset(min(end, last)) != c.AnchorEpoch
 	if isUnproven || ((own < 0 || mayLackEpoch) && c.HighWatermark < c.Next) {
 		return &NoCopyError{Reason: fmt.Sprintf("its records below offset %d are not known to be committed", c.Next), HasRecords: true}
 	}
@@ -205,7 +262,7 @@ func (r *replacement) Add(c *Copy, end int64, untilTxnsEnd bool) (err error) {
 	}
 	r.passGapUpTo(next)
 	if r.file == nil {
-		if r.file, err = r.log.Files.FS.OpenFile(r.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644); err != nil {
+		if r.file, err = r.Files.FS.OpenFile(r.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644); err != nil {
 			r.file = nil
 			return err
 		}
@@ -229,37 +286,37 @@ func (r *replacement) checkBatch(h *segment.Header, c *Copy, end int64) error {
 	if h.End() > int64(len(c.Batches)) {
 		return protocol.ErrBatchTruncated
 	}
-	l, batch := r.log, c.Batches[h.Pos:h.End()]
+	batch := c.Batches[h.Pos:h.End()]
 	if err := protocol.CheckCRC(batch); err != nil {
 		return err
 	}
 	isFirst := len(r.epochs) == 0 && r.next == r.from
-	if h.LastOffset < r.next || h.BaseOffset >= c.Next || (h.BaseOffset < r.next && !isFirst) || h.BaseOffset < l.Files.Segments()[0].BaseOffset {
+	if h.LastOffset < r.next || h.BaseOffset >= c.Next || (h.BaseOffset < r.next && !isFirst) || h.BaseOffset < r.Files.Segments()[0].BaseOffset {
 		return segment.ErrBatchOffsets
 	}
-	if err := l.Files.CheckHasKey(batch); err != nil {
+	if err := r.Files.CheckHasKey(batch); err != nil {
 		return err
 	}
-	own := l.Files.EpochForOffset(max(h.BaseOffset, r.from))
+	own := r.Files.EpochForOffset(max(h.BaseOffset, r.from))
 	if h.Epoch == own || h.Magic < 2 {
 		return nil
 	}
-	if l.Files.EpochForOffset(c.AnchorOffset) < 0 && h.Epoch <= c.AnchorEpoch {
+	if r.Files.EpochForOffset(c.AnchorOffset) < 0 && h.Epoch <= c.AnchorEpoch {
 		// The log has lost its epochs with its batches, and checkHistory has made sure that this batch is committed.
 		r.hasNewEpochs = true
 		return nil
 	}
 	// This log may have learned of an epoch too late, because its first batches were damaged or compacted. If the anchor is from that epoch
 	// or a later one, it has proved the history, and the source knows better.
-	isLate := h.Epoch <= l.epochAfter(own)
+	isLate := h.Epoch <= r.epochAfter(own)
 	isInOrder := len(r.epochs) == 0 || r.epochs[len(r.epochs)-1].Epoch <= h.Epoch
 	if own < h.Epoch && h.Epoch <= c.AnchorEpoch && isLate && isInOrder {
 		r.hasNewEpochs = true
 		return nil
 	}
 	// A start may also have taken an epoch from a damaged header. That entry begins in the damage, and an anchor behind it overrules it.
-	before := l.Files.EpochForOffset(r.from - 1)
-	canOverrule := c.AnchorOffset >= end && before < l.Files.EpochForOffset(end-1)
+	before := r.Files.EpochForOffset(r.from - 1)
+	canOverrule := c.AnchorOffset >= end && before < r.Files.EpochForOffset(end-1)
 	isPlausible := before <= h.Epoch && h.Epoch <= c.AnchorEpoch && isInOrder
 	if canOverrule && isPlausible {
 		r.hasNewEpochs, r.hasBadEpochs = true, true
@@ -317,7 +374,7 @@ func isAbortMarker(h *protocol.RecordBatch, batch []byte) bool {
 	return err == nil && kind == protocol.ControlAbort
 }
 
-// passGapUpTo notes that the copy has no batch between r.next and offset.
+// passGapUpTo records that the copy has no batch between r.next and offset.
 func (r *replacement) passGapUpTo(offset int64) {
 	if offset <= r.next {
 		return

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// cut is the part of one segment that a repair replaces: all bytes between the intact batches around the repaired offsets.
+// extent is the part of one segment that a repair replaces: all bytes between the intact batches around the repaired offsets.
 type extent struct {
 	segment     *segment.Segment
 	size, limit int64 // the size of the segment, and the offset at which it ends
@@ -20,16 +20,16 @@ type extent struct {
 	span        segment.OffsetRange // the offsets that the bad bytes may have held
 }
 
-// verifyNeighbors returns [ErrRepairOutdated] if the damage reaches further than the replacement, and notes that. A segment that has become
+// verifyNeighbors returns [ErrRepairOutdated] if the damage reaches further than the replacement, and lists that damage. A segment that has become
 // shorter leaves no bad bytes. The copy would close its end, and the offsets before the copy would pass for a gap.
 func (r *replacement) verifyNeighbors() error {
-	l, known := r.log, r.log.Files.KnownDamage()
+	known := r.Files.KnownDamage()
 	for _, offset := range []int64{r.from - 1, r.to} {
-		segments := l.Files.Segments()
-		if offset < l.Files.LocalStartOffset() || offset >= l.Files.LogEndOffset() {
+		segments := r.Files.Segments()
+		if offset < r.Files.LocalStartOffset() || offset >= r.Files.LogEndOffset() {
 			continue
 		}
-		v, err := l.Files.OpenVerifier(segments[max(segments.Floor(offset), 0)])
+		v, err := r.Files.OpenVerifier(segments.From(offset)[0])
 		if err != nil {
 			return err
 		}
@@ -41,7 +41,7 @@ func (r *replacement) verifyNeighbors() error {
 			return err
 		}
 	}
-	if l.Files.KnownDamage() != known {
+	if r.Files.KnownDamage() != known {
 		return ErrRepairOutdated
 	}
 	return nil
@@ -49,8 +49,7 @@ func (r *replacement) verifyNeighbors() error {
 
 // findExtents returns the extents of all segments that overlap the replacement.
 func (r *replacement) findExtents() (extents []extent, err error) {
-	l := r.log
-	segments, end, _ := l.Files.SegmentsAndEnd()
+	segments, end, _ := r.Files.SegmentsAndEnd()
 	first := segments.Floor(r.from)
 	if first < 0 || r.to > end {
 		return nil, ErrRepairOutdated
@@ -60,23 +59,23 @@ func (r *replacement) findExtents() (extents []extent, err error) {
 		if err := r.locate(&c); err != nil {
 			return nil, err
 		}
-		// A neighbor may have been damaged since the range was noted. If we removed its bytes, it would look like a gap.
-		span := segment.OffsetRange{From: max(c.span.From, l.Files.LocalStartOffset()), To: c.span.To}
-		if unknown := l.Files.WithoutHoles(segment.WithoutRange([]segment.OffsetRange{span}, segment.OffsetRange{From: r.from, To: r.to})); c.hasBadBytes && len(unknown) > 0 {
-			return nil, errors.Join(ErrRepairOutdated, l.Files.AddBadBytes(c.segment, span))
+		// A neighbor may have been damaged since the range was listed. If we removed its bytes, it would look like a gap.
+		span := segment.OffsetRange{From: max(c.span.From, r.Files.LocalStartOffset()), To: c.span.To}
+		if c.hasBadBytes && len(r.Files.WithoutHoles(segment.WithoutRange([]segment.OffsetRange{span}, r.offsets()))) > 0 {
+			return nil, errors.Join(ErrRepairOutdated, r.Files.AddBadBytes(c.segment, span))
 		}
 		extents = append(extents, c)
 	}
 	return extents, nil
 }
 
-// leavesBadBytes reports whether the bad bytes of a cut may also be those of offsets outside the replacement.
+// leavesBadBytes reports whether the bad bytes of an extent may also be those of offsets outside the replacement.
 func (r *replacement) leavesBadBytes(c extent) bool {
-	return c.hasBadBytes && (max(c.span.From, r.log.Files.LocalStartOffset()) < r.from || c.span.To > r.to)
+	return c.hasBadBytes && (max(c.span.From, r.Files.LocalStartOffset()) < r.from || c.span.To > r.to)
 }
 
 func (r *replacement) locate(c *extent) error {
-	walk, err := r.log.Files.WalkIntactBatches(c.segment, r.from-1, segment.OffsetRange{})
+	walk, err := r.Files.WalkIntactBatches(c.segment, r.from-1, segment.OffsetRange{})
 	if err != nil {
 		return err
 	}
@@ -124,13 +123,13 @@ func (r *replacement) isOriginalOf(extents []extent) (bool, error) {
 	}
 	// Two logs that are compacted differently can have the same size by chance. But if either the checksum of a batch or all that it
 	// covers has survived, that identifies the batch.
-	o, err := r.log.Files.Acquire(c.segment, false)
+	o, err := r.Files.Acquire(c.segment, false)
 	if err != nil {
 		return false, err
 	}
 	defer o.File.Release()
 	var buf, old []byte
-	file := r.log.Files.Salvaged(o)
+	file := r.Files.Salvaged(o)
 	for scan := r.batches(); ; {
 		if more, err := scan.Scan(); !more {
 			return err == nil, err

@@ -29,7 +29,7 @@ func (r *replacement) isInTimeIndex(s *segment.Segment) bool {
 	if known := s.MaxTimestamp.Load(); known != segment.TimestampUnknown && known < r.maxTimestamp {
 		return false
 	}
-	o, err := r.log.Files.Acquire(s, false)
+	o, err := r.Files.Acquire(s, false)
 	if err != nil {
 		return false
 	}
@@ -46,8 +46,8 @@ var errNeedsNewFile = errors.New("the segment cannot be repaired in place")
 // It returns errNeedsNewFile if the disk cannot read the old bytes. The kernel reads a page, or a whole large folio, before it changes a
 // part of it, so the write would fail. And a bad sector that stayed beside the copy would keep the copy unreadable too.
 func (r *replacement) overwrite(c extent) error {
-	l, s := r.log, c.segment
-	o, err := l.Files.Acquire(s, false)
+	s := c.segment
+	o, err := r.Files.Acquire(s, false)
 	if err != nil {
 		return err
 	}
@@ -75,18 +75,18 @@ func (r *replacement) overwrite(c extent) error {
 		}
 	}
 	if err := s.Sync(o.File.Raw, vfs.SyncFile); err != nil {
-		return l.Files.Fail("repair", err)
+		return r.Files.Fail("repair", err)
 	}
-	if l.Files.NeedsDirSync() {
-		if err := l.Files.SyncLogDir(); err != nil {
-			return l.Files.Fail("repair", err)
+	if r.Files.NeedsDirSync() {
+		if err := r.Files.SyncLogDir(); err != nil {
+			return r.Files.Fail("repair", err)
 		}
 	}
 	err = r.whileUnchanged(func() error {
 		if c.start == 0 {
 			s.FirstTimestamp = segment.TimestampUnknown
 		}
-		return l.Files.CloseSegmentLocked(s) // drops the positions that readers have found by way of the damaged headers
+		return r.Files.CloseSegmentLocked(s) // drops the positions that readers have found by way of the damaged headers
 	})
 	if err != nil {
 		return err
@@ -94,11 +94,15 @@ func (r *replacement) overwrite(c extent) error {
 	return r.addEpochs()
 }
 
-// whileUnchanged calls do with the log's lock held, unless the log has been truncated or closed.
+// whileUnchanged calls do with the log's lock held, unless the log has been truncated or closed since the repair began. Its offsets may
+// then mean other records.
 func (r *replacement) whileUnchanged(do func() error) error {
-	r.log.Files.Mu.Lock()
-	defer r.log.Files.Mu.Unlock()
-	if err := r.checkUnchangedLocked(); err != nil {
+	r.Files.Mu.Lock()
+	defer r.Files.Mu.Unlock()
+	if r.Files.Truncations.Load() != r.truncations {
+		return ErrRepairOutdated
+	}
+	if err := r.Files.Err(); err != nil {
 		return err
 	}
 	return do()
@@ -107,12 +111,11 @@ func (r *replacement) whileUnchanged(do func() error) error {
 // addEpochs gives the log the leader epochs that began in the damaged batches, if it has lost them. It always writes their file, which
 // may still have an epoch that a start took from a damaged header. After a crash, that entry would contradict the repaired batch.
 func (r *replacement) addEpochs() error {
-	l := r.log
 	if !r.hasNewEpochs {
-		return l.Files.WriteEpochs(true)
+		return r.Files.WriteEpochs(true)
 	}
 	return r.whileUnchanged(func() error {
-		epochs, err := l.Files.EpochCacheLocked()
+		epochs, err := r.Files.EpochCacheLocked()
 		if err != nil {
 			return err
 		}
@@ -126,13 +129,12 @@ func (r *replacement) addEpochs() error {
 			return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.StartOffset, b.StartOffset))
 		})
 		epochs.SetEntries(slices.CompactFunc(all, func(a, b checkpoint.EpochEntry) bool { return a.Epoch == b.Epoch }))
-		return l.Files.WriteEpochs(true)
+		return r.Files.WriteEpochs(true)
 	})
 }
 
 // RewriteSegments replaces each segment that overlaps the copy with a new one. The old segments stay until all new ones are synced.
 func (r *replacement) RewriteSegments() error {
-	l := r.log
 	if err := r.rollIfActive(r.to); err != nil {
 		return err
 	}
@@ -141,7 +143,7 @@ func (r *replacement) RewriteSegments() error {
 		return err
 	}
 	// Below the recovery point, a start takes no gap for a loss, and restores nothing from the journal.
-	if err := l.Disk.SyncForRepair(extents[len(extents)-1].limit); err != nil {
+	if err := r.Disk.SyncForRepair(extents[len(extents)-1].limit); err != nil {
 		return err
 	}
 	w := &segmentRewrite{replacement: r, copied: r.batches()}
@@ -158,8 +160,8 @@ func (r *replacement) RewriteSegments() error {
 	// A crash can leave some old segments beside some new ones, or the new ones with outdated transaction indexes. If all the offsets are
 	// listed as damaged, no reader sees that state, and the repair is done again.
 	err = r.whileUnchanged(func() error {
-		err := l.Files.AddDamage(segment.Damage{From: r.from, To: r.to, File: extents[0].segment.Path(l.Files.Dir(), segment.LogSuffix), Cause: "a repair is replacing them", IsMissing: true})
-		if err != nil {
+		path := extents[0].segment.Path(r.Files.Dir(), segment.LogSuffix)
+		if err := r.Files.AddDamage(segment.Damage{From: r.from, To: r.to, File: path, Cause: "a repair is replacing them", IsMissing: true}); err != nil {
 			return err
 		}
 		return w.swapLocked(extents)
@@ -172,10 +174,9 @@ func (r *replacement) RewriteSegments() error {
 
 // rollIfActive rolls the active segment if it begins below offset.
 func (r *replacement) rollIfActive(offset int64) error {
-	l := r.log
 	return r.whileUnchanged(func() error {
-		if l.Files.Segments().Active().BaseOffset < offset {
-			return l.Host.RollAtEndLocked()
+		if r.Files.Segments().Active().BaseOffset < offset {
+			return r.Host.RollAtEndLocked()
 		}
 		return nil
 	})
@@ -199,7 +200,7 @@ func (w *segmentRewrite) rewrite(c extent) error {
 		return err
 	}
 	// If the repair covers only a part of the damage, the bad bytes may be all that is left of some records. So they stay.
-	staysBefore := c.hasBadBytes && max(c.span.From, w.log.Files.LocalStartOffset()) < w.from
+	staysBefore := c.hasBadBytes && max(c.span.From, w.Files.LocalStartOffset()) < w.from
 	staysAfter := c.hasBadBytes && c.span.To > w.to && !staysBefore
 	err := w.keep(c, 0, c.start, c.segment.BaseOffset, true)
 	if err == nil && staysBefore {
@@ -207,7 +208,7 @@ func (w *segmentRewrite) rewrite(c extent) error {
 	}
 	// The offsets before the copy may still be missing. Inside a segment they would pass for a gap if the list of damage were lost. At a
 	// segment's end, the name of the next one shows them.
-	followsHole := w.next < w.from && len(w.log.Files.WithoutHoles([]segment.OffsetRange{{From: w.from - 1, To: w.from}})) == 0
+	followsHole := w.next < w.from && len(w.Files.WithoutHoles([]segment.OffsetRange{{From: w.from - 1, To: w.from}})) == 0
 	if err == nil && followsHole && !staysBefore && w.size > 0 {
 		err = w.beginSegment(w.from)
 	}
@@ -217,7 +218,7 @@ func (w *segmentRewrite) rewrite(c extent) error {
 	if err == nil && staysAfter {
 		err = w.keep(c, c.start, c.end, c.span.From, false)
 	}
-	// if the bad bytes stay before the copy, the damaged offsets behind it have none. So a new segment begins behind those offsets too.
+	// If the bad bytes stay before the copy, the damaged offsets behind it have none. So a new segment begins behind those offsets too.
 	if err == nil && staysBefore && c.span.To > w.to && c.end < c.size && w.size > 0 {
 		err = w.beginSegment(c.span.To)
 	}
@@ -239,7 +240,7 @@ func (w *segmentRewrite) beginSegment(base int64) error {
 	if err := w.flush(); err != nil {
 		return err
 	}
-	c, err := w.log.Files.NewCleanedSegment(base)
+	c, err := w.Files.NewCleanedSegment(base)
 	if err == nil {
 		w.segments, w.next = append(w.segments, c), base
 	}
@@ -258,19 +259,18 @@ func (w *segmentRewrite) flush() error {
 	if len(w.pending) == 0 {
 		return nil
 	}
-	err := w.last().Append(w.next-1, segment.NoTimestamp, -1, w.pending)
+	err := w.last().AppendBatches(w.next-1, w.pending)
 	w.pending = w.pending[:0]
 	return err
 }
 
-// keep copies the bytes between two positions of an old segment, where the offset next is expected.
-// Other damage among them is copied as it is, for its own repair. If
-// withBatches is false, keep copies only such bad bytes.
+// keep copies the bytes between two positions of an old segment, where the offset next is expected. Other damage among them is copied as it
+// is, for its own repair. If withBatches is false, keep copies only such bad bytes.
 func (w *segmentRewrite) keep(c extent, pos, end, next int64, withBatches bool) error {
 	if pos == end {
 		return nil
 	}
-	walk, err := w.log.Files.WalkIntactBatches(c.segment, 0, segment.OffsetRange{})
+	walk, err := w.Files.WalkIntactBatches(c.segment, 0, segment.OffsetRange{})
 	if err != nil {
 		return err
 	}
@@ -347,7 +347,7 @@ func (w *segmentRewrite) spoilReplaced(bad []byte) {
 
 // addCopy writes the batches of the copy that belong into the segment of c.
 func (w *segmentRewrite) addCopy(c extent) error {
-	maxSize := max(w.log.Files.Config().SegmentSize, c.size)
+	maxSize := max(w.Files.Config().SegmentSize, c.size)
 	if c.end < c.size {
 		maxSize = math.MaxInt32 - (c.size - c.end)
 	}
@@ -387,8 +387,8 @@ func (w *segmentRewrite) seal(old *segment.Segment, successors []*segment.Cleane
 			return err
 		}
 	}
-	modified := w.log.Files.Now()
-	if ms, err := w.log.Files.LastModified(old); err == nil {
+	modified := w.Files.Now()
+	if ms, err := w.Files.LastModified(old); err == nil {
 		modified = time.UnixMilli(ms)
 	}
 	for i, c := range successors {
@@ -413,27 +413,26 @@ func (w *segmentRewrite) seal(old *segment.Segment, successors []*segment.Cleane
 // may still hold bad bytes that claim any offset, so it is renamed straight over the old file. The newest goes first, because it can hold
 // the end of an old segment. The offset index is missing in between, which makes a start rebuild the indexes.
 func (w *segmentRewrite) swapLocked(extents []extent) error {
-	l, dir := w.log, w.log.Files.Dir()
-	segments := l.Files.Segments()
+	dir, segments := w.Files.Dir(), w.Files.Segments()
 	first := slices.Index(segments, extents[0].segment)
 	if first < 0 || first+len(extents) >= len(segments) || segments[first+len(extents)].BaseOffset != extents[len(extents)-1].limit {
 		return ErrRepairOutdated
 	}
 	var steps []func() error
 	for _, c := range extents {
-		l.Files.MarkSegmentGone(c.segment)
-		steps = append(steps, func() error { return l.Files.CloseSegmentLocked(c.segment) })
+		w.Files.MarkSegmentGone(c.segment)
+		steps = append(steps, func() error { return w.Files.CloseSegmentLocked(c.segment) })
 	}
 	successors := make(segment.List, len(w.segments))
 	for i, c := range slices.Backward(w.segments) {
 		s := c.Segment
 		_ = c.File.Close() // it is synced
 		c.File, successors[i] = nil, s
-		steps = append(steps, func() error { return vfs.RemoveIfExists(l.Files.FS, s.Path(dir, segment.IndexSuffix)) })
+		steps = append(steps, func() error { return vfs.RemoveIfExists(w.Files.FS, s.Path(dir, segment.IndexSuffix)) })
 		for _, suffix := range []string{segment.LogSuffix, segment.TimeIndexSuffix, segment.TxnIndexSuffix, segment.IndexSuffix} {
-			step := func() error { return l.Files.FS.Rename(c.Path(suffix), s.Path(dir, suffix)) }
+			step := func() error { return w.Files.FS.Rename(c.Path(suffix), s.Path(dir, suffix)) }
 			if suffix == segment.TxnIndexSuffix && s.TxnIndex.Load() == nil {
-				step = func() error { return vfs.RemoveIfExists(l.Files.FS, s.Path(dir, suffix)) }
+				step = func() error { return vfs.RemoveIfExists(w.Files.FS, s.Path(dir, suffix)) }
 			}
 			steps = append(steps, step)
 		}
@@ -441,18 +440,18 @@ func (w *segmentRewrite) swapLocked(extents []extent) error {
 			x.SetPath(s.Path(dir, segment.TxnIndexSuffix))
 		}
 	}
-	err := l.Disk.FinishOrGoOfflineLocked("repair", func() error {
+	err := w.Disk.FinishOrGoOfflineLocked("repair", func() error {
 		for ; len(steps) > 0; steps = steps[1:] {
 			if err := steps[0](); err != nil {
 				return err
 			}
 		}
-		l.Files.SetSegmentsLocked(slices.Concat(segments[:first], successors, segments[first+len(extents):]))
-		return l.Files.SyncLogDir()
+		w.Files.SetSegmentsLocked(slices.Concat(segments[:first], successors, segments[first+len(extents):]))
+		return w.Files.SyncLogDir()
 	})
 	if err != nil {
 		// The old segments are out of service, so the log cannot go on as it is.
-		return l.Files.Fail("repair", &datadir.UnfinishedError{Err: err})
+		return w.Files.Fail("repair", &datadir.UnfinishedError{Err: err})
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ type producerReplay struct {
 	firstDamage     int64 // the offset of the first other damage that the replay has passed, or math.MaxInt64
 }
 
-// AppendAbortedTxn implements [AbortedTxnAppender].
+// AppendAbortedTxn implements [producer.AbortedTxnAppender].
 func (p *producerReplay) AppendAbortedTxn(t index.AbortedTxn) error {
 	p.aborted = append(p.aborted, t)
 	return nil
@@ -47,26 +47,16 @@ func (p *producerReplay) AppendAbortedTxn(t index.AbortedTxn) error {
 
 // beginReplay loads the last readable snapshot at or below the replacement.
 func (r *replacement) beginReplay() (*producerReplay, error) {
-	l := r.log
-	p := &producerReplay{replacement: r, state: l.Producers.NewState(), undecided: map[int64]bool{}, openAtDamage: math.MaxInt64, firstDamage: math.MaxInt64}
-	if err := p.state.ListSnapshots(); err != nil {
+	segments := r.Files.Segments()
+	state, offset, hasSnapshot, err := r.Producers.LoadLastSnapshot(segments[0].BaseOffset, r.from)
+	if err != nil {
 		return nil, err
 	}
-	segments := l.Files.Segments()
-	p.offset = segments[0].BaseOffset
-	p.isComplete = p.offset == 0 && !r.isCompacted()
-	for _, at := range slices.Backward(p.state.Snapshots()) {
-		if at > r.from || at < p.offset || p.state.LoadSnapshot(at, l.Producers.Limit.HistoryLimit()) != nil {
-			continue
-		}
-		p.offset, p.isComplete = at, !r.isCompacted()
-		if err := p.state.CloseVanishedTxns(l.Producers.MayHaveBatchOf); err != nil && !segment.IsCorruptBatch(err) && !errors.Is(err, segment.ErrDamaged) {
-			return nil, err
-		}
-		_ = l.Producers.Recall(p.state, segments, at, replay.RecallSizeAfterCrash) // without them, each producer has its last batch
-		break
+	if hasSnapshot {
+		_ = r.Producers.Recall(state, segments, offset, replay.RecallSizeAfterCrash) // without them, each producer has its last batch
 	}
-	return p, nil
+	return &producerReplay{replacement: r, state: state, offset: offset, isComplete: (hasSnapshot || offset == 0) && !r.isCompacted(),
+		undecided: map[int64]bool{}, openAtDamage: math.MaxInt64, firstDamage: math.MaxInt64}, nil
 }
 
 // firstTxnWithoutMarker returns the first offset of the oldest transaction that is open where the copy begins, and whose marker the copy
@@ -82,8 +72,7 @@ func (r *replacement) firstTxnWithoutMarker() (int64, error) {
 	if p.firstDamage < r.from {
 		return p.firstDamage, nil
 	}
-	segments := r.log.Files.Segments()
-	aborted, err := r.log.Host.CollectAborted(segments[max(0, segments.Floor(r.from)):], r.from, r.from+1)
+	aborted, err := r.Host.CollectAborted(r.Files.Segments().From(r.from), r.from, r.from+1)
 	first := r.from
 	for _, each := range p.state.ActiveProducers() {
 		// The producer's first marker in the copy may be that of its next transaction, with another outcome.
@@ -100,7 +89,6 @@ func (r *replacement) firstTxnWithoutMarker() (int64, error) {
 // correctProducers runs the replay after the copy has become a part of the log. isDoubted says that the producer state may lack batches. It
 // returns the offset up to which the outcome of the copy's transactions is in the indexes.
 func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error) {
-	l := r.log
 	p, err := r.beginReplay()
 	if err != nil {
 		return 0, err
@@ -111,7 +99,7 @@ func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error
 	p.isDoubted = isDoubted
 	for isDone := false; err == nil && !isDone; {
 		// The batches are read without the lock, up to the next snapshot.
-		from, end := p.offset, l.Files.LogEndOffset()
+		from, end := p.offset, r.Files.LogEndOffset()
 		snapshots := p.state.Snapshots()
 		if i, _ := slices.BinarySearch(snapshots, from+1); i < len(snapshots) {
 			end = min(end, snapshots[i])
@@ -128,7 +116,7 @@ func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error
 	}
 	// After a crash, only its checksum in the checkpoint shows that a transaction index existed.
 	if err == nil && p.hasChangedIndex {
-		err = l.Files.DataDir.RecoveryPoints.StoreIfStale()
+		err = r.Files.DataDir.RecoveryPoints.StoreIfStale()
 	}
 	if err != nil {
 		return 0, err
@@ -139,14 +127,20 @@ func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error
 // isRepeatedByNextRepair reports whether more damage follows before the next snapshot. The repair of that damage then replays the same
 // batches. If each repair did so, a segment with a thousand flipped bits would be read a thousand times.
 func (p *producerReplay) isRepeatedByNextRepair() bool {
-	damage := segment.WithoutDamage(p.log.Files.Damage(), segment.OffsetRange{To: p.to})
+	damage := segment.WithoutDamage(p.Files.Damage(), segment.OffsetRange{To: p.to})
 	return len(damage) > 0 && !slices.ContainsFunc(p.state.Snapshots(), func(at int64) bool { return p.from < at && at <= damage[0].From })
+}
+
+// wasSkippedByReplay reports whether a start, which reads the end of a log to rebuild the producer state, had to do so without these batches.
+func (r *replacement) wasSkippedByReplay() bool {
+	unreplayed := r.Producers.Unreplayed.Load()
+	return unreplayed != nil && unreplayed.From < r.to && r.from < unreplayed.To
 }
 
 // correctLocked corrects what the log has derived from the offsets between from and p.offset, which are in the segment s. If isAtEnd is set,
 // the replay has reached what was the log end offset a moment ago.
 func (p *producerReplay) correctLocked(s *segment.Segment, from int64, isAtEnd bool) (isDone bool, err error) {
-	l := p.log
+	l := p.Target
 	live, err := l.Producers.StateLocked()
 	if err != nil {
 		return false, err
@@ -178,17 +172,14 @@ func (p *producerReplay) correctLocked(s *segment.Segment, from int64, isAtEnd b
 	if err != nil || !isAtEnd {
 		// A snapshot has only the last batch of each producer. A start has looked for the others near the end of the log, and may have
 		// missed them because of the damage. So near the end, the replay goes on, and its state replaces that of the log.
-		segments := l.Files.Segments()
-		isNearEnd := segments[max(0, segments.Floor(p.offset)):].Size() <= replay.RecallSizeAfterCrash
-		unreplayed := l.Producers.Unreplayed.Load()
-		wasPassed := unreplayed != nil && unreplayed.From < p.to && p.from < unreplayed.To
-		return isRight && hasPassedCopy && !isNearEnd && !wasPassed, err
+		isNearEnd := l.Files.Segments().From(p.offset).Size() <= replay.RecallSizeAfterCrash
+		return isRight && hasPassedCopy && !isNearEnd && !p.wasSkippedByReplay(), err
 	}
 	if p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete) {
 		p.state.SetSnapshots(live.Snapshots())
 		p.state.OnLogStart(l.Files.LocalStartOffset())
 		l.Producers.Live = p.state
-		if r := l.Producers.Unreplayed.Load(); r != nil && len(segment.WithoutDamage(l.Files.Damage(), segment.OffsetRange{From: p.from, To: p.to})) == 0 {
+		if r := l.Producers.Unreplayed.Load(); r != nil && len(segment.WithoutDamage(l.Files.Damage(), p.offsets())) == 0 {
 			l.Producers.Unreplayed.Store(nil)
 		}
 		if !p.state.IsEmpty() {
@@ -203,21 +194,20 @@ func (p *producerReplay) correctLocked(s *segment.Segment, from int64, isAtEnd b
 
 // replaySegment applies the batches of the segment that holds p.offset, up to the offset end. It returns that segment.
 func (p *producerReplay) replaySegment(end int64) (*segment.Segment, error) {
-	l := p.log
-	segments, limit, _ := l.Files.SegmentsAndEnd()
+	segments, limit, _ := p.Files.SegmentsAndEnd()
 	i := segments.Floor(p.offset)
 	if i < 0 || end > limit {
 		return nil, ErrRepairOutdated
 	}
 	s := segments[i]
-	walk, err := l.Files.WalkIntactBatches(s, p.offset-1, segment.OffsetRange{From: p.from, To: p.to})
+	walk, err := p.Files.WalkIntactBatches(s, p.offset-1, p.offsets())
 	if err != nil {
 		return nil, err
 	}
 	defer walk.Close()
 	size, limit := walk.Size, walk.EndOffset
 	end = min(end, limit)
-	history := l.Producers.Limit.HistoryLimit()
+	history := p.Producers.Limit.HistoryLimit()
 	for pos := walk.Header.Pos; p.offset < end; pos = walk.Header.End() {
 		more, h := walk.Next(), &walk.Header
 		if walk.Err != nil {
@@ -225,7 +215,7 @@ func (p *producerReplay) replaySegment(end int64) (*segment.Segment, error) {
 		}
 		if !more {
 			if isOwnGap := p.from < limit && p.offset < p.to; pos == size && !walk.IsActive && !isOwnGap {
-				l.Files.AddShortSegment(s, segment.OffsetRange{From: p.offset, To: limit})
+				p.Files.AddShortSegment(s, segment.OffsetRange{From: p.offset, To: limit})
 			}
 			return s, p.skipTo(s, end, limit, pos < size)
 		}
@@ -246,7 +236,7 @@ func (p *producerReplay) replaySegment(end int64) (*segment.Segment, error) {
 			} else if full.IsTransactional() && p.from <= h.LastOffset && h.BaseOffset < p.to {
 				p.undecided[full.ProducerID] = true
 			}
-			p.state.OnHighWatermark(l.Files.HighWatermark())
+			p.state.OnHighWatermark(p.Files.HighWatermark())
 			p.state.PassHistory(p.offset, history)
 		}
 	}
@@ -256,25 +246,25 @@ func (p *producerReplay) replaySegment(end int64) (*segment.Segment, error) {
 // skipTo passes the offsets up to next, which have no intact batch. The next intact batch begins at following. hasBadBytes says that there
 // are other bytes before it.
 func (p *producerReplay) skipTo(s *segment.Segment, next, following int64, hasBadBytes bool) error {
-	l, gap := p.log, segment.OffsetRange{From: p.offset, To: next}
+	gap := segment.OffsetRange{From: p.offset, To: next}
 	if gap.From >= gap.To {
 		return nil
 	}
 	p.offset = next
 	if hasBadBytes {
-		if err := l.Files.AddBadBytes(s, segment.OffsetRange{From: gap.From, To: following}); err != nil {
+		if err := p.Files.AddBadBytes(s, segment.OffsetRange{From: gap.From, To: following}); err != nil {
 			return err
 		}
 	}
 	gaps := []segment.OffsetRange{gap}
 	if !hasBadBytes {
-		gaps = segment.WithoutRange(gaps, segment.OffsetRange{From: p.from, To: p.to}) // the copy's own offsets may still be listed as damaged
+		gaps = segment.WithoutRange(gaps, p.offsets()) // the copy's own offsets may still be listed as damaged
 	}
-	if !hasBadBytes && slices.Equal(gaps, l.Files.WithoutHoles(gaps)) {
+	if !hasBadBytes && slices.Equal(gaps, p.Files.WithoutHoles(gaps)) {
 		return nil
 	}
 	p.isPartial = true
-	damage := l.Files.Damage()
+	damage := p.Files.Damage()
 	i := slices.IndexFunc(damage, func(d segment.Damage) bool { return d.From < gap.To && d.To > gap.From })
 	if i < 0 && len(p.undecided) > 0 {
 		return nil // an accepted loss has a new marker for each transaction that has ended in it, so the open ones go on
@@ -290,40 +280,34 @@ func (p *producerReplay) skipTo(s *segment.Segment, next, following int64, hasBa
 		}
 		// The replay forgets these transactions here. If the copy has the abort marker of one, no index gets its first offset.
 		if hasOpenTxn && p.isDoubted {
-			if err := l.Files.DoubtAbortsIn(gap.From, gap.To); err != nil {
+			if err := p.Files.DoubtAbortsIn(gap.From, gap.To); err != nil {
 				return err
 			}
 		}
 	}
 	clear(p.undecided)
 	snapshots := p.state.Snapshots()
-	p.state = l.Producers.NewState()
+	p.state = p.Producers.NewState()
 	p.state.SetSnapshots(snapshots)
 	return nil
 }
 
 // correctTxnIndexLocked makes the transaction index of s list the aborts that the replay has found between from and p.offset.
 func (p *producerReplay) correctTxnIndexLocked(s *segment.Segment, from int64) error {
-	l, found := p.log, p.aborted
+	found := p.aborted
 	p.aborted = nil
-	if l.Files.IsSegmentGone(s) {
+	if p.Files.IsSegmentGone(s) {
 		return ErrRepairOutdated
 	}
 	var listed []index.AbortedTxn
-	err := l.Producers.FlushPendingTxnsLocked()
+	err := p.Producers.FlushPendingTxnsLocked()
 	if x := s.TxnIndex.Load(); x != nil && err == nil {
 		listed, err = x.All()
 	}
 	if err != nil {
 		return err
 	}
-	var entries []index.AbortedTxn
-	for _, t := range listed {
-		if p.isPartial || t.LastOffset < from || t.LastOffset >= p.offset {
-			entries = append(entries, t)
-		}
-	}
-	byMarker := func(a, b index.AbortedTxn) int { return cmp.Compare(a.LastOffset, b.LastOffset) }
+	entries := slices.DeleteFunc(slices.Clone(listed), func(t index.AbortedTxn) bool { return !p.isPartial && from <= t.LastOffset && t.LastOffset < p.offset })
 	for _, t := range found {
 		if p.isPartial {
 			t.LastStableOffset = 0 // unknown; a value that is too high would end a search too early
@@ -332,12 +316,12 @@ func (p *producerReplay) correctTxnIndexLocked(s *segment.Segment, from int64) e
 	}
 	// If both have a marker, the entry that begins earlier counts. The other one was made without some batches of the transaction.
 	slices.SortStableFunc(entries, func(a, b index.AbortedTxn) int {
-		return cmp.Or(byMarker(a, b), cmp.Compare(a.FirstOffset, b.FirstOffset))
+		return cmp.Or(cmp.Compare(a.LastOffset, b.LastOffset), cmp.Compare(a.FirstOffset, b.FirstOffset))
 	})
-	entries = slices.CompactFunc(entries, func(a, b index.AbortedTxn) bool { return byMarker(a, b) == 0 })
+	entries = slices.CompactFunc(entries, func(a, b index.AbortedTxn) bool { return a.LastOffset == b.LastOffset })
 	if slices.Equal(entries, listed) {
 		return nil
 	}
 	p.hasChangedIndex = true
-	return l.Files.ReplaceTxnIndexLocked(s, entries)
+	return p.Files.ReplaceTxnIndexLocked(s, entries)
 }

@@ -3,20 +3,51 @@ package repair
 import (
 	"errors"
 	"slices"
+	"sync"
 
+	"github.com/barnabas-broker/barnabas/log/internal/cleaner"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/replay"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
-// A repair replaces a damaged range of offsets with the batches of a source: another replica, or the object store. It has these steps:
-//
-//  1. It copies the batches into a temporary file, and checks that they are intact and from this log's history (repair_copy.go).
-//  2. It finds the bytes that they replace (repair_cut.go), and fits the copy to the compaction around them (repair_compaction.go).
-//  3. If the copy is what those bytes once were, it overwrites them in place. Otherwise it writes new segments (repair_install.go).
-//  4. It corrects the transaction indexes and the producer state (repair_producers.go).
-//  5. It takes the range off the list of damage.
-//
-// Appends go on during all steps. The list of damage is on the disk, so a repair that a crash has interrupted is done again.
-// docs/decisions/0020-repair.md has the reasons.
+// Target is a log as a repair sees it.
+type Target struct {
+	Files     *segment.Set
+	Producers *replay.Producers
+	Disk      *durable.State
+	Host      Host
+	Cleaner   *cleaner.Cleaner // nil if compaction is off
+	RepairMu  *sync.Mutex      // held by a repair, and while a loss is accepted; it is taken before the log's lock
+}
+
+// Host is what a repair needs of a log beside its files.
+type Host interface {
+	// RollAtEndLocked ends the appends to the active segment.
+	RollAtEndLocked() error
+	// OnProducersReplacedLocked is called when the producer state has changed without an append.
+	OnProducersReplacedLocked()
+	CompactionBounds() datadir.CompactionBounds
+	Cleanable() cleaner.Log
+	// CollectAborted searches the transaction indexes of segments for the offsets [from, to), and rebuilds a damaged one.
+	CollectAborted(segments segment.List, from, to int64) ([]index.AbortedTxn, error)
+	// ClearIntact takes offsets off the list of damage, and has the transaction indexes rebuilt that were made without them.
+	ClearIntact(segment.OffsetRange) error
+	// Verify reads the offsets [from, to), and stops at damage with a [segment.DamageError].
+	Verify(from, to int64) error
+}
+
+// begin keeps other repairs and the cleaner out until the returned function is called.
+func (l *Target) begin() (end func()) {
+	l.RepairMu.Lock()
+	resume := l.Cleaner.PauseFor(l.Files.Partition)
+	return func() {
+		resume()
+		l.RepairMu.Unlock()
+	}
+}
 
 // CopyReader returns what a source has of some offsets.
 type CopyReader func(wanted segment.OffsetRange) (Copy, error)
@@ -28,7 +59,7 @@ type NoCopyError struct {
 	Part segment.OffsetRange
 	// HasRecords says that the source has the range, although its copy cannot be used yet. So the records are not lost.
 	HasRecords bool
-	// HasLastResort says that [replica.Log.RepairAsLastResort] may succeed with this source.
+	// HasLastResort says that [Target.RepairAsLastResort] may succeed with this source.
 	HasLastResort bool
 }
 
@@ -47,10 +78,10 @@ func (l *Target) Repair(damaged segment.OffsetRange, read CopyReader) error {
 	return l.repair(damaged, read, nil)
 }
 
-// RepairAsLastResort is [replica.Log.Repair] for offsets for which it has failed with each source, although all have responded. Replicas that are
+// RepairAsLastResort is [Target.Repair] for offsets for which it has failed with each source, although all have responded. Replicas that are
 // damaged in different places could otherwise wait for each other for ever. others are the remaining sources. It differs in two ways:
 //
-//   - It needs no intact source behind the range; see repair_prune.go.
+//   - It needs no intact source behind the range; see [replacement.prune].
 //   - It believes a single gap in a topic that is not compacted now; see [replacement.checkGaps].
 func (l *Target) RepairAsLastResort(damaged segment.OffsetRange, read CopyReader, others []CopyReader) error {
 	return l.repair(damaged, read, append([]CopyReader{read}, others...))
@@ -72,9 +103,9 @@ func (l *Target) repair(damaged segment.OffsetRange, read CopyReader, allSources
 		r.allSources, r.isWidened = allSources, wanted != damaged
 		from, err := r.copyAndInstall()
 		r.Discard()
-		var noCopy *NoCopyError
+		noCopy, isNoCopy := errors.AsType[*NoCopyError](err)
 		switch {
-		case errors.As(err, &noCopy) && r.isWidened:
+		case isNoCopy && r.isWidened:
 			return &NoCopyError{Reason: "it is compacted differently, so more offsets must be copied, but " + noCopy.Reason,
 				HasRecords: true, HasLastResort: true}
 		case errors.Is(err, segment.ErrGone):
@@ -88,7 +119,6 @@ func (l *Target) repair(damaged segment.OffsetRange, read CopyReader, allSources
 
 // copyAndInstall repairs the replacement's range. If the copy has to begin at an earlier offset, it changes nothing, and returns that offset.
 func (r *replacement) copyAndInstall() (from int64, err error) {
-	l := r.log
 	if err := r.CopyUpTo(r.to, false); err != nil {
 		return 0, err
 	}
@@ -113,11 +143,8 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 		r.isWidened = false
 		return 0, &NoCopyError{Reason: "it has only a gap of the damaged offsets"}
 	}
-	// A start reads the end of a log to rebuild the producer state, and had to do so without the damaged batches.
-	unreplayed := l.Producers.Unreplayed.Load()
-	wasPassed := unreplayed != nil && unreplayed.From < r.to && r.from < unreplayed.To
-	mayMislead := !isOriginal || wasPassed || slices.ContainsFunc(l.Files.Damage(), func(d segment.Damage) bool {
-		return d.From < r.to && d.To > r.from && (d.MayLackAborts || !d.Found.After(l.Files.RunningSince))
+	mayMislead := !isOriginal || r.wasSkippedByReplay() || slices.ContainsFunc(r.Files.Damage(), func(d segment.Damage) bool {
+		return d.From < r.to && d.To > r.from && (d.MayLackAborts || !d.Found.After(r.Files.RunningSince))
 	})
 	err = errNeedsNewFile
 	if isOriginal && r.isInTimeIndex(extents[0].segment) {
@@ -131,7 +158,7 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 	}
 	// If the segment had the copy already, an earlier attempt may have installed it in the place of other batches, and then failed.
 	mayMislead = mayMislead || (!extents[0].hasBadBytes && !r.hasChangedBytes)
-	l.Files.Logger.Info("repaired damaged records with a good copy", "partition", l.Files.Partition,
+	r.Files.Logger.Info("repaired damaged records with a good copy", "partition", r.Files.Partition,
 		"firstOffset", r.from, "lastOffset", r.to-1, "bytes", r.size)
 	return r.from, r.release(mayMislead)
 }
@@ -141,14 +168,13 @@ func (r *replacement) copyAndInstall() (from int64, err error) {
 // The correction reads a whole segment, which can take seconds. Readers wait for it only if mayMislead says that the transaction indexes
 // may not fit the batches: a reader could then get aborted records. In all other cases it is a check, which is expected to find nothing.
 func (r *replacement) release(mayMislead bool) error {
-	l := r.log
 	if !mayMislead {
-		if err := l.Host.ClearIntact(segment.OffsetRange{From: r.from, To: r.to}); err != nil {
+		if err := r.Host.ClearIntact(r.offsets()); err != nil {
 			return err
 		}
 	}
 	settled := r.to
-	if r.hasProducers || l.Producers.Seen.Load() || r.gapCount > 0 {
+	if r.hasProducers || r.Producers.Seen.Load() || r.gapCount > 0 {
 		var err error
 		if settled, err = r.correctProducers(mayMislead); err != nil {
 			return err
@@ -157,7 +183,7 @@ func (r *replacement) release(mayMislead bool) error {
 	if !mayMislead {
 		return nil
 	}
-	if err := l.Host.ClearIntact(segment.OffsetRange{From: r.from, To: settled}); err != nil || settled == r.to {
+	if err := r.Host.ClearIntact(segment.OffsetRange{From: r.from, To: settled}); err != nil || settled == r.to {
 		return err
 	}
 	return ErrTxnUndecided
@@ -172,12 +198,6 @@ func (l *Target) ReleaseIntact(intact segment.OffsetRange) error {
 	if err != nil {
 		return err
 	}
-	settled, err := r.correctProducers(true)
-	if err == nil {
-		err = l.Host.ClearIntact(segment.OffsetRange{From: intact.From, To: settled})
-	}
-	if err == nil && settled < intact.To {
-		return ErrTxnUndecided
-	}
-	return err
+	r.hasProducers = true // the batches have not been read, so they may
+	return r.release(true)
 }
