@@ -1,10 +1,13 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/replay"
@@ -13,8 +16,8 @@ import (
 )
 
 // startBackground starts the manager's goroutines: a flusher and a probe for each directory, one for all periodic tasks, one for the
-// background check, one that rebuilds indexes, and one for the progress notes, which record how far each log has been written (see
-// datadir.Progress). The notes have their own goroutine so that a slow disk operation does not delay them: after a kill, the next start must
+// background check, one that rebuilds indexes, and one for the progress notes, which record how far each log has been written.
+// The notes have their own goroutine so that a slow disk operation does not delay them: after a kill, the next start must
 // check everything written since the last note.
 func (m *Manager) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -100,15 +103,8 @@ func (m *Manager) runBackground(ctx context.Context) {
 }
 
 func (m *Manager) runProgressNoteWriter(ctx context.Context) {
-	timer := time.NewTimer(m.opts.ProgressInterval)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-			timer.Reset(progressNoteInterval(m.opts.ProgressInterval, m.RunProgress()))
-		}
+	for wait := m.opts.ProgressInterval; pace.Sleep(ctx, wait) == nil; {
+		wait = progressNoteInterval(m.opts.ProgressInterval, m.RunProgress())
 	}
 }
 
@@ -124,9 +120,10 @@ func progressNoteInterval(interval time.Duration, changed int) time.Duration {
 	return interval
 }
 
-func (m *Manager) wakeBackground() {
+// wake wakes the goroutine that waits on a channel with room for one value, unless it has been woken already.
+func wake(c chan<- struct{}) {
 	select {
-	case m.kick <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -143,7 +140,7 @@ func (m *Manager) RunRetention() {
 			m.opts.Logger.Error("retention failed", "partition", l.Partition(), "err", err)
 		}
 	}
-	m.wakeBackground()
+	wake(m.kick)
 }
 
 // RunRolledFlush syncs the segments that have been rolled. Normally the flushers do this in the background.
@@ -171,10 +168,8 @@ func (m *Manager) RunUrgent() {
 		d.RetryUnfinished()
 		d.Flusher.RequeuePostponed()
 		d.Journal.StartEmptying()
-		if m.node.Cleaner != nil {
-			if err := m.node.Cleaner.RetryCheckpoint(d.Path); err != nil {
-				d.WarnRateLimited("write the cleaner's checkpoint", err)
-			}
+		if err := m.node.Cleaner.RetryCheckpoint(d.Path); err != nil {
+			d.WarnRateLimited("write the cleaner's checkpoint", err)
 		}
 	}
 }
@@ -209,7 +204,7 @@ func (m *Manager) RunProducerExpiration() {
 	}
 }
 
-// RunProducerLimit counts the producers, and forgets some if they are too many. The background loop calls it every second.
+// RunProducerLimit counts the producers, and forgets some if they are too many.
 func (m *Manager) RunProducerLimit() { m.node.Limit.Run(m.countedLogs) }
 
 func (m *Manager) countedLogs() (logs []replay.CountedLog) {
@@ -241,5 +236,61 @@ func (m *Manager) RunStartCheckpoint() {
 func (m *Manager) RunWatermarkCheckpoint() {
 	for _, d := range m.onlineDirs() {
 		_ = d.HighWatermarks.StoreIfStaleOrFail()
+	}
+}
+
+// Each segment takes memory and inodes, and the settings of a topic can make every batch a segment of its own. So the number of
+// segments in all logs together is limited. Beyond the limit, the logs with the most segments are called crowded. A crowded log
+// does not roll a segment that is smaller than replica.MinCrowdedSegmentSize, whatever segment.ms, segment.bytes and segment.index.bytes
+// say. The limit never rejects or deletes a record. A log follows its settings again when retention or compaction has removed
+// enough segments.
+
+const (
+	// segmentMemory is the memory that a segment takes while it is not open, with its entries in lists.
+	segmentMemory = 256
+	// minSegmentsPerLog is how many segments a log may always have, so that its retention and compaction go on.
+	minSegmentsPerLog = 8
+)
+
+// RunSegmentLimit finds how many segments a log may have before it stops rolling small ones.
+func (m *Manager) RunSegmentLimit() {
+	memory := m.opts.Memory.Account(mempool.Segments)
+	maxSegments := cmp.Or(m.opts.MaxSegments, int(memory.Limit()/segmentMemory))
+	defer func() { memory.Set(int64(m.segmentCount) * segmentMemory) }()
+	m.segmentCount += int(m.node.Rolls.Swap(0))
+	// segmentCount is an estimate: it includes the new segments, but not the deletions. That is enough far below the limit. Near the limit,
+	// count exactly, because the health check reports an incident based on this number.
+	if m.hasCountedSegments && m.segmentCount < maxSegments/4*3 {
+		return
+	}
+	logs := m.currentAndFutureLogs()
+	counts := make([]int, len(logs))
+	m.segmentCount, m.hasCountedSegments = 0, true
+	largest := 0
+	for i, l := range logs {
+		counts[i] = l.SegmentCount()
+		m.segmentCount += counts[i]
+		if counts[i] > counts[largest] {
+			largest = i
+		}
+	}
+	if m.segmentCount < maxSegments {
+		m.node.SegmentsPerLog.Store(0)
+		return
+	}
+	most := max(min(replay.MaxMinFairCap(counts, maxSegments-1), math.MaxInt32), minSegmentsPerLog)
+	if before := m.node.SegmentsPerLog.Swap(int32(most)); before == 0 {
+		m.opts.Logger.Warn("too many segments, the partitions with the most roll none below 1 MiB", "limit", maxSegments,
+			"partition", logs[largest].Partition(), "segments", counts[largest])
+	}
+}
+
+// RunSpaceCheck checks the free bytes and inodes of the data directories. It first deletes kept logs if space is short.
+func (m *Manager) RunSpaceCheck() {
+	if m.node.OldLogs.Has(datadir.Kept) {
+		m.EvictKept()
+	}
+	for _, d := range m.onlineDirs() {
+		d.CheckSpace()
 	}
 }

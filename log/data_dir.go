@@ -8,7 +8,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/durable"
-	"github.com/barnabas-broker/barnabas/log/internal/journal"
 	"github.com/barnabas-broker/barnabas/log/internal/replay"
 	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
@@ -115,24 +114,81 @@ func (d *dataDir) logs() []*Log {
 	return slices.DeleteFunc(d.manager.currentLogs(), func(l *Log) bool { return !d.has(l) })
 }
 
-// UnloadedLogError returns the load error of a log that could not be loaded and may be in the given set, or nil if there is no such
-// log. A journal file with records of such a log must be kept, because the next startup may be able to load the log and will
-// need them. A damaged journal may have had records of any log, and the next start has to find that damage again.
-func (d *dataDir) UnloadedLogError(named map[journal.Key]bool) error {
-	d.manager.mu.RLock()
-	defer d.manager.mu.RUnlock()
-	for tp, failure := range d.manager.broken {
-		if failure.Dir != d.Path || failure.log == nil {
-			continue
-		}
-		if d.Journal.MayLackRecords {
-			return failure
-		}
-		for key := range named { // compare only partition numbers, because the log's topic id may be unreadable
-			if key.Partition == tp.Partition {
-				return failure
-			}
-		}
+func (m *Manager) onlineDirs() []*dataDir {
+	return slices.DeleteFunc(slices.Clone(m.dirs), func(d *dataDir) bool { return d.Err() != nil })
+}
+
+// dirAt returns the data directory with a path, as it was configured, or nil.
+func (m *Manager) dirAt(path string) *dataDir {
+	if i := slices.IndexFunc(m.dirs, func(d *dataDir) bool { return d.Path == path }); i >= 0 {
+		return m.dirs[i]
 	}
 	return nil
+}
+
+func (m *Manager) dirOf(l *Log) *dataDir { return m.dirAt(l.DataDir()) }
+
+// DirError reports whether path is a data directory, and returns the failure that took it offline, if any.
+func (m *Manager) DirError(path string) (known bool, err error) {
+	if d := m.dirAt(path); d != nil {
+		return true, d.Err()
+	}
+	return false, nil
+}
+
+// FailDir takes a data directory offline, as an I/O error in it does.
+func (m *Manager) FailDir(path string, err error) {
+	if d := m.dirAt(path); d != nil {
+		_ = d.Fail("use", err)
+	}
+}
+
+func (m *Manager) onDirFailure(d *datadir.Dir) {
+	if m.node.Cleaner != nil {
+		m.node.Cleaner.DropDir(d.Path)
+	}
+	if m.opts.OnDirFailure != nil {
+		m.opts.OnDirFailure(d.Path, d.Err(), len(m.onlineDirs()))
+	}
+}
+
+// Cordon sets the data directories that get a new log only if no other is online (KIP-1066). Their logs stay.
+func (m *Manager) Cordon(paths []string) { m.cordoned.Store(&paths) }
+
+// IsCordoned reports whether the last call of Cordon has named a data directory.
+func (m *Manager) IsCordoned(path string) bool {
+	paths := m.cordoned.Load()
+	return paths != nil && slices.Contains(*paths, path)
+}
+
+// chooseDirForNewLog chooses the directory of a new log: the one that hint names by path or id, or
+// the one with the fewest logs among those that are not cordoned and have room.
+func (m *Manager) chooseDirForNewLog(hint string) (*dataDir, error) {
+	live := m.onlineDirs()
+	if len(live) == 0 {
+		return nil, m.dirs[0].Err()
+	}
+	if hint == "" {
+		isCordoned := func(d *dataDir) bool { return m.IsCordoned(d.Path) }
+		isFull := func(d *dataDir) bool { return d.Space.FullErr.Load() != nil }
+		for _, isAvoided := range []func(*dataDir) bool{isCordoned, isFull} {
+			if others := slices.DeleteFunc(slices.Clone(live), isAvoided); len(others) > 0 {
+				live = others
+			}
+		}
+		return slices.MinFunc(live, func(a, b *dataDir) int { return cmp.Compare(a.logCount.Load(), b.logCount.Load()) }), nil
+	}
+	for _, d := range m.dirs {
+		if d.Path == hint || (!d.id.IsZero() && d.id.String() == hint) {
+			return d, d.Err()
+		}
+	}
+	return nil, protocol.Errorf(protocol.ErrLogDirNotFound, "there is no data directory %s", hint)
+}
+
+// StartSyncs begins the syncs that [Log.QueueSync] has queued. It costs almost nothing if there are none.
+func (m *Manager) StartSyncs() {
+	for _, d := range m.dirs {
+		d.Syncer.Start()
+	}
 }

@@ -13,19 +13,19 @@
 // # Appends and reads
 //
 // One goroutine at a time appends to a log. [Log.AppendGroup] validates the batches of a Produce request without the log's lock.
-// Under the lock it assigns offsets, checks the producer's epoch and sequence, and writes the batches (append_group.go).
+// Under the lock it assigns offsets, checks the producer's epoch and sequence, and writes the batches.
 //
-// Any number of goroutines read at the same time, and normally do not take that lock (read.go). A read does not copy the records.
+// Any number of goroutines read at the same time, and normally do not take that lock. A read does not copy the records.
 // It returns a [Region], which is a range of a file that the caller can pass to sendfile. The region keeps the file open until it
 // is released, so retention or compaction can delete the segment while a response is being sent.
 //
 // The batches of an encrypted topic are stored encrypted. To seal a batch means to encrypt it, and to open a batch means to
-// decrypt it (encryption.go).
+// decrypt it.
 //
 // # Durability
 //
 // An append is the only operation that returns before its changes are on the disk. It returns when the batches are in the page
-// cache, and [Log.WaitDurable] waits for the disk (syncer.go, journal.go). The side effects of an append do not wait either: index
+// cache, and [Log.WaitDurable] waits for the disk. The side effects of an append do not wait either: index
 // entries, a roll, producer snapshots, leader epochs, and the rise of the recovery point and the high watermark. After a crash, recovery
 // rebuilds all of these from the batches.
 //
@@ -33,7 +33,7 @@
 // a new log start offset, retention, compaction, a move, a deletion and a shutdown. So no operation has to find out what an earlier
 // operation has left unsynced.
 //
-// There are two exceptions. The first is the file that records how far each log has been written into the page cache (progress.go). It is
+// There are two exceptions. The first is the progress file, whose notes say how far each log has been written into the page cache. It is
 // never synced, because it is of no use after a reboot. The second is the removal of a file whose name already marks it as deleted.
 //
 // The package assumes that creations, renames and removals within one directory reach the disk in the order in which they were
@@ -41,11 +41,28 @@
 //
 // A [WAL] is a log with the same segment files, but without a manager. It holds the metadata log, and syncs each append.
 //
+// # Damage and repair
+//
+// A start cuts off a torn tail: the end of a log that a crash has left incomplete, and that no sync has covered. It cuts off nothing else.
+// Offsets whose batches the disk has changed or lost are damage. A start, a reader or the background check finds damage, and the log lists
+// it in a file. Readers wait there until [Log.Repair] has installed the batches of another replica, or [Log.AcceptLoss] has given them up.
+// A hole is damage or an accepted loss. A gap is just offsets without a batch, as compaction leaves them.
+//
 // # Parts
 //
-// The packages below log/internal know neither a Log nor a Manager: vfs (the file system), index (the three indexes of a
-// segment), producer (producer state and its snapshots), checkpoint (offsets, leader epochs and other small files), offsetmap
-// (the keys that compaction has seen) and endcopy (a copy of the end of a file in memory).
+// The other parts are in log/internal. Each imports only those below it.
+//
+//	log                the Manager: data directories, creation, deletion, moves, old logs, background work
+//	replica            the Log: role, append, read, roll, truncate, retention, tiered reads
+//	repair             copies and installs good batches, accepts a loss, checks the disk
+//	recovery, cleaner  the start of a log; compaction
+//	durable            how much of a log is on the disk; syncs, flushes and deletions of files
+//	replay, journal    producer state as derived from the batches; the file through which the logs of a disk share a sync
+//	segment            the files of one log: scanning, verification, the list of damage
+//	datadir            one data directory: failures, space, checkpoint entries, the progress file
+//
+// Below those are vfs (the file system), index, producer and checkpoint (the formats of files), offsetmap (the keys that compaction has
+// seen) and endcopy (a copy of the end of a file in memory).
 //
 // # Resources
 //

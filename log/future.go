@@ -104,13 +104,11 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	delete(m.futures, tp)
 	m.mu.Unlock()
 	swapped = true
-	defer m.resumeCleaning(tp)
+	defer m.node.Cleaner.Resume(tp)
 	taken(future)
-	if m.node.Cleaner != nil {
-		if err := m.node.Cleaner.MoveCheckpoint(tp, from.Path, to.Path); err != nil {
-			m.opts.Logger.Warn("cleaner checkpoint was not moved, compaction of the log starts over", "partition", tp, "err", err)
-		}
+	if err := m.node.Cleaner.MoveCheckpoint(tp, from.Path, to.Path); err != nil {
+		m.opts.Logger.Warn("cleaner checkpoint was not moved, compaction of the log starts over", "partition", tp, "err", err)
 	}
 	diskOf(current).ReleaseWaiters()
-	return future, m.closeAndRenameLogs(datadir.DeleteSuffix, current)
+	return future, m.closeAndRenameLog(datadir.DeleteSuffix, current)
 }

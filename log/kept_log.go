@@ -261,10 +261,7 @@ func (d *dataDir) undelete(all []undeletion) error {
 	m.mu.Lock()
 	for _, u := range all {
 		delete(m.absent, u.log.Partition())
-		m.broken[u.log.Partition()] = &brokenLog{
-			StorageError: StorageError{Dir: d.Path, Op: "load " + u.log.Partition().String(), Err: errBeingUndeleted},
-			entries:      entriesOf(u.kept),
-		}
+		m.broken[u.log.Partition()] = &brokenLog{StorageError: d.loadError(u.log.Partition(), errBeingUndeleted), entries: entriesOf(u.kept)}
 	}
 	m.mu.Unlock()
 	err := d.Err()
@@ -318,9 +315,8 @@ func (d *dataDir) loadUndeleted(u undeletion) error {
 	}
 	if err != nil {
 		filesOf(l).CloseUnloaded()
-		return err
 	}
-	return nil
+	return err
 }
 
 // keepOffline leaves the partition among the broken ones, so that no empty log takes its place.

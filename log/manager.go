@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,11 +20,12 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/durable"
 	"github.com/barnabas-broker/barnabas/log/internal/replay"
 	"github.com/barnabas-broker/barnabas/log/internal/replica"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
-	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -80,28 +82,19 @@ type ManagerOptions struct {
 }
 
 func (o *ManagerOptions) setDefaults() {
-	if o.Config == nil {
-		o.Config = DefaultConfig()
-	}
+	o.Config = cmp.Or(o.Config, DefaultConfig())
 	if o.ProducerState == nil {
 		o.ProducerState = &ProducerStateConfig{}
 		o.ProducerState.ExpirationMs.Store((24 * time.Hour).Milliseconds())
 	}
-	if o.RecoveryThreads <= 0 {
-		o.RecoveryThreads = runtime.GOMAXPROCS(0)
-	}
-	for _, d := range []struct {
-		v *time.Duration
-		d time.Duration
-	}{
-		{&o.RetentionInterval, 5 * time.Minute}, {&o.FlushCheckInterval, Forever}, {&o.CheckpointInterval, time.Minute},
-		{&o.StartCheckpointInterval, time.Minute}, {&o.WatermarkInterval, 5 * time.Second}, {&o.ProgressInterval, time.Second},
-		{&o.ProducerExpirationCheck, 10 * time.Minute},
-	} {
-		if *d.v <= 0 {
-			*d.v = d.d
-		}
-	}
+	o.RecoveryThreads = positiveOr(o.RecoveryThreads, runtime.GOMAXPROCS(0))
+	o.RetentionInterval = positiveOr(o.RetentionInterval, 5*time.Minute)
+	o.FlushCheckInterval = positiveOr(o.FlushCheckInterval, Forever)
+	o.CheckpointInterval = positiveOr(o.CheckpointInterval, time.Minute)
+	o.StartCheckpointInterval = positiveOr(o.StartCheckpointInterval, time.Minute)
+	o.WatermarkInterval = positiveOr(o.WatermarkInterval, 5*time.Second)
+	o.ProgressInterval = positiveOr(o.ProgressInterval, time.Second)
+	o.ProducerExpirationCheck = positiveOr(o.ProducerExpirationCheck, 10*time.Minute)
 	if o.Memory == nil {
 		o.Memory = mempool.New(0)
 	}
@@ -125,10 +118,10 @@ func (o *ManagerOptions) setDefaults() {
 	if o.Rand == nil {
 		o.Rand = rand.Int64N
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 }
+
+func positiveOr[T int | time.Duration](value, otherwise T) T { return cmp.Or(max(value, 0), otherwise) }
 
 // Manager owns the data directories of a broker and all logs in them.
 type Manager struct {
@@ -178,9 +171,9 @@ func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 	m := &Manager{
 		opts: opts, nodeID: opts.NodeID, clusterID: opts.ClusterID,
 		logs: make(map[protocol.TopicPartition]*Log), futures: make(map[protocol.TopicPartition]*Log),
-		broken: make(map[protocol.TopicPartition]*brokenLog), kick: make(chan struct{}, 1),
+		broken: make(map[protocol.TopicPartition]*brokenLog), absent: make(map[protocol.TopicPartition]*brokenLog),
+		kick: make(chan struct{}, 1), checkRateChanged: make(chan struct{}, 1),
 	}
-	m.checkRateChanged = make(chan struct{}, 1)
 	m.env = &datadir.Env{FS: opts.FS, Logger: opts.Logger, Now: opts.Now, ExpiryTime: opts.ExpiryTime, Rand: opts.Rand, BootID: opts.BootID,
 		Overdue: opts.Overdue, DelayWindow: opts.DelayWindow, NoBackground: opts.NoBackground, SharedSyncFrom: opts.sharedSyncFrom, OnDirFailure: m.onDirFailure}
 	m.node = &replica.Shared{
@@ -217,8 +210,7 @@ func (m *Manager) open(ctx context.Context) error {
 		m.dirs = append(m.dirs, newDataDir(m, path))
 	}
 	for _, d := range m.dirs {
-		var inUse *InUseError
-		if err := d.CreateAndLock(); errors.As(err, &inUse) {
+		if err := d.CreateAndLock(); errors.As(err, new(*InUseError)) {
 			return err
 		}
 	}
@@ -246,73 +238,6 @@ func (m *Manager) open(ctx context.Context) error {
 	}
 	m.startBackground()
 	return nil
-}
-
-// checkMetaProperties reads meta.properties of all directories, which must belong to the
-// same broker of the same cluster, and writes those that are missing.
-func (m *Manager) checkMetaProperties() error {
-	owner := brokerIdentity{clusterID: m.clusterID, nodeID: m.nodeID, directories: make(map[protocol.UUID]string)}
-	for _, d := range m.onlineDirs() {
-		p, err := ReadMetaProperties(m.opts.FS, d.Path)
-		switch {
-		case vfs.IsNotExist(err):
-			d.id = protocol.NewUUID()
-			if !m.opts.ZooKeeper {
-				d.meta.Version = 1
-			}
-			continue
-		case errors.Is(err, ErrMetaProperties):
-			return fmt.Errorf("data directory %s: %w", d.Path, err)
-		case err != nil:
-			_ = d.Fail("read meta.properties", err)
-			continue
-		}
-		if err := owner.checkDirOwnership(d.Path, p); err != nil {
-			return err
-		}
-		if p.DirectoryID.IsZero() {
-			// The file predates directory ids (KIP-858). Add one, as Apache Kafka does.
-			p.DirectoryID = protocol.NewUUID()
-			if err := WriteMetaProperties(m.opts.FS, d.Path, p, m.opts.Now()); err != nil {
-				_ = d.Fail("write meta.properties", err)
-				continue
-			}
-		}
-		owner.directories[p.DirectoryID] = d.Path
-		d.id, d.meta = p.DirectoryID, p
-	}
-	m.clusterID, m.nodeID = owner.clusterID, max(owner.nodeID, 0)
-	if !m.opts.IdentifyLater {
-		clusterID := m.clusterID
-		if clusterID == "" {
-			clusterID = protocol.NewUUID().String()
-		}
-		m.Identify(clusterID, "")
-	}
-	return nil
-}
-
-// Identify writes meta.properties where it is missing or does not name the directory of the metadata store. It is called
-// once, before other goroutines use the manager.
-func (m *Manager) Identify(clusterID, metadataDir string) {
-	m.clusterID = clusterID
-	for _, d := range m.onlineDirs() {
-		p := d.meta
-		if p.DirectoryID.IsZero() {
-			p.ClusterID, p.NodeID, p.DirectoryID = clusterID, m.nodeID, d.id
-		}
-		if metadataDir != "" {
-			p.MetadataDir = metadataDir
-		}
-		if p == d.meta {
-			continue
-		}
-		if err := WriteMetaProperties(m.opts.FS, d.Path, p, m.opts.Now()); err != nil {
-			_ = d.Fail("write meta.properties", err)
-			continue
-		}
-		d.meta = p
-	}
 }
 
 // ExpiryTime returns the time by which anything on this node is deleted for its age. It is earlier than the present while the
@@ -367,10 +292,8 @@ func (m *Manager) Future(tp protocol.TopicPartition) *Log {
 // Logs iterates over the current logs, in no particular order.
 func (m *Manager) Logs() iter.Seq[*Log] { return slices.Values(m.currentLogs()) }
 
-// currentLogs returns the current logs.
 func (m *Manager) currentLogs() []*Log { return m.listLogs(m.logs) }
 
-// currentAndFutureLogs returns all current and future logs.
 func (m *Manager) currentAndFutureLogs() []*Log {
 	return append(m.currentLogs(), m.listLogs(m.futures)...)
 }
@@ -381,12 +304,12 @@ func (m *Manager) listLogs(of map[protocol.TopicPartition]*Log) []*Log {
 	logs := slices.AppendSeq(make([]*Log, 0, len(of)), maps.Values(of))
 	m.mu.RUnlock()
 	if m.opts.NoBackground || m.opts.repeatable {
-		slices.SortFunc(logs, func(a, b *Log) int {
-			return datadir.ComparePartitions(a.Partition(), b.Partition())
-		})
+		slices.SortFunc(logs, compareLogs)
 	}
 	return logs
 }
+
+func compareLogs(a, b *Log) int { return datadir.ComparePartitions(a.Partition(), b.Partition()) }
 
 // Count is the number of current logs.
 func (m *Manager) Count() int {
@@ -419,3 +342,86 @@ func (m *Manager) RecordRejected(partition protocol.TopicPartition, topicID prot
 
 // ProducerUsage returns the current use of the limit on producers.
 func (m *Manager) ProducerUsage() ProducerUsage { return m.node.Limit.Usage() }
+
+// Close flushes and closes all logs and writes the clean shutdown markers. If ctx ends first, the next start recovers
+// the logs. A directory that is already offline is not an error. The logs must not be used any more.
+func (m *Manager) Close(ctx context.Context) error {
+	m.cancel()
+	m.env.Background.Wait()
+	logs := m.currentAndFutureLogs()
+	var wg sync.WaitGroup
+	errs := make([]error, len(m.dirs))
+	for i, d := range m.dirs {
+		wg.Go(func() { errs[i] = m.closeDir(ctx, d, logs) })
+		if m.opts.NoBackground {
+			wg.Wait() // one directory after the other, as in datadir.InParallel
+		}
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// Discard releases all files, but does not flush the logs and writes no indexes, snapshots or checkpoints. It replaces
+// Close for a test broker that removes its data directories next. The logs must not be used any more.
+func (m *Manager) Discard() error {
+	m.cancel()
+	m.env.Background.Wait()
+	var errs []error
+	for _, l := range m.currentAndFutureLogs() {
+		filesOf(l).DropUnwrittenIndexEntries()
+		errs = append(errs, filesOf(l).Close())
+	}
+	for _, d := range m.dirs {
+		errs = append(errs, d.Journal.Close(false), d.Progress.Close(false))
+		d.Unlock()
+	}
+	return errors.Join(errs...)
+}
+
+func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) error {
+	defer d.Unlock()
+	defer d.Progress.Close(false) //nolint:errcheck // only a removal can fail
+	defer d.Journal.Close(false)  //nolint:errcheck // only a removal can fail
+	d.RetryUnfinished()
+	logs := disksOf(slices.DeleteFunc(slices.Clone(everyLog), func(l *Log) bool { return !d.has(l) }))
+	closeFiles := func(l *durable.State) error { return l.Files.Close() }
+	if d.Err() != nil {
+		_ = datadir.InParallel(ctx, m.env, logs, closeFiles)
+		return nil // the failure was logged when the directory went offline
+	}
+	// The marker of a clean shutdown comes last, and only if the next start can trust every log without a check.
+	count := len(logs)
+	logs = slices.DeleteFunc(logs, func(l *durable.State) bool { return l.Files.Failure.Load() != nil })
+	whole := len(logs) == count && !m.hasBrokenLog(d) && !d.hasAbandonedLog.Load()
+	used := slices.DeleteFunc(slices.Clone(logs), (*durable.State).NeedsNoShutdownWrite)
+	err := datadir.InParallel(ctx, m.env, used, (*durable.State).PrepareCleanShutdown)
+	if err == nil {
+		err = d.FlushInactiveLogs(ctx, used, durable.SharedSyncFrom, nil)
+		if err != nil && ctx.Err() == nil {
+			err = d.Fail("sync the logs", err)
+		}
+	}
+	if closeErr := datadir.InParallel(ctx, m.env, logs, closeFiles); closeErr != nil || err != nil {
+		return cmp.Or(err, closeErr)
+	}
+	if err := d.StoreCheckpoints(); err != nil || !whole {
+		return err
+	}
+	if err := d.Progress.Close(true); err != nil {
+		return d.Fail("remove the progress file", err)
+	}
+	if err := d.Journal.Close(true); err != nil {
+		return d.Fail("remove the journal", err)
+	}
+	if err := checkpoint.WriteCleanShutdown(m.opts.FS, d.Path, m.brokerEpoch.Load()); err != nil {
+		return d.Fail("write the clean shutdown marker", err)
+	}
+	return nil
+}
+
+// SetFlushThreads sets how many logs of a data directory are flushed or closed at once. It cannot lower the
+// built-in number.
+func (m *Manager) SetFlushThreads(count int) { m.env.FlushThreads.Store(int64(count)) }
+
+// FlushThreads returns the last value of SetFlushThreads, or 0.
+func (m *Manager) FlushThreads() int { return int(m.env.FlushThreads.Load()) }

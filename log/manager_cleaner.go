@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -24,11 +25,9 @@ func (m *Manager) makeCleaner() error {
 			}
 		}
 	}
-	if o.Logger == nil {
-		o.Logger = m.opts.Logger
-	}
+	o.Logger = cmp.Or(o.Logger, m.opts.Logger)
 	o.FS, o.Now, o.OnDirFailure = m.opts.FS, m.opts.Now, m.FailDir
-	// A pass takes its log's segments out of the checkpoint; see segment_inventory.go. If they came back only with the periodic one, a start
+	// A pass takes its log's segments out of the checkpoint; see segment.Set.Inventory. If they came back only with the periodic one, a start
 	// after a crash could take a lost segment for a gap.
 	o.OnIdle = m.RunCheckpoint
 	o.ExpiryTime = m.opts.ExpiryTime
@@ -103,11 +102,4 @@ func (m *Manager) RunCompaction(ctx context.Context) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// resumeCleaning ends the pause of a partition whose future log has been swapped or deleted.
-func (m *Manager) resumeCleaning(tp protocol.TopicPartition) {
-	if m.node.Cleaner != nil {
-		m.node.Cleaner.Resume(tp)
-	}
 }

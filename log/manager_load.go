@@ -1,9 +1,10 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
-	"math"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -26,7 +27,7 @@ type dirLoad struct {
 	unsynced []*durable.State // of the loaded logs that may have unsynced changes; guarded by Manager.mu
 }
 
-// load finds the logs in all directories, loads them in parallel, and flushes those that a crash or the repair may have
+// load finds the logs in all directories, loads them in parallel, and flushes those that a crash or recovery may have
 // left unsynced. It returns what [dirLoad.voidPreviousRunState] needs.
 func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	m.wasClean, m.stoppedEpoch = true, -1
@@ -58,7 +59,7 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	}
 	m.wereAllDirsUsed = len(stopped) == len(m.dirs)
 	var loading errgroup.Group
-	loading.SetLimit(max(1, m.opts.RecoveryThreads))
+	loading.SetLimit(m.opts.RecoveryThreads)
 	const batchSize = 16
 	var history replay.LoadedHistory
 	m.node.Limit.LogCount.Store(int64(len(jobs)))
@@ -125,8 +126,7 @@ func (r *dirLoad) voidPreviousRunState() {
 	_ = d.ReplaceCheckpoints() // appends and creations try again
 	if lost := slices.DeleteFunc(d.logs(), func(l *Log) bool { return filesOf(l).LostTopicID == nil }); len(lost) > 0 {
 		r.dir.Logger.Warn("partition.metadata is missing or cannot be read; the controller's topic id decides about these logs",
-			"dir", d.Path, "count", len(lost),
-			"first", slices.MinFunc(lost, func(a, b *Log) int { return datadir.ComparePartitions(a.Partition(), b.Partition()) }).Partition())
+			"dir", d.Path, "count", len(lost), "first", slices.MinFunc(lost, compareLogs).Partition())
 	}
 	r.dir.Logger.Info("loaded logs", "dir", d.Path, "count", len(r.Names), "clean", r.Exit == recovery.Clean)
 }
@@ -140,10 +140,10 @@ func (r *dirLoad) loadOne(name string) {
 	}
 	tp, suffix, ok := datadir.ParseLogDirName(name)
 	switch {
-	case !ok || tp.Topic == "__cluster_metadata":
-		if !ok {
-			m.opts.Logger.Warn("directory is not named like a partition directory and is ignored", "dir", d.Path, "name", name)
-		}
+	case !ok:
+		m.opts.Logger.Warn("directory is not named like a partition directory and is ignored", "dir", d.Path, "name", name)
+		return
+	case tp.Topic == "__cluster_metadata":
 		return
 	case suffix == datadir.StraySuffix:
 		r.loadStray(name, tp)
@@ -205,61 +205,6 @@ func holdsNoData(fsys FS, dir string) bool {
 	})
 }
 
-// UnloadedLogs returns the topic ids of the logs that could not be loaded for lack of disk space or another resource. Their records
-// are still there. No stop counts as clean until a start has loaded them.
-func (m *Manager) UnloadedLogs() map[protocol.TopicPartition]protocol.UUID {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	ids := map[protocol.TopicPartition]protocol.UUID{}
-	for tp, failure := range m.broken {
-		isShortage := vfs.IsDiskFull(failure.Err) || vfs.IsDescriptorOrMemoryShortage(failure.Err)
-		if isShortage && failure.log != nil && !failure.log.IsFuture() {
-			ids[tp] = failure.log.TopicID()
-		}
-	}
-	return ids
-}
-
-// handleLoadFailure handles a log that could not be loaded. It takes the log out of service or, after a disk error, the whole data
-// directory.
-func (r *dirLoad) handleLoadFailure(l *Log, err error) {
-	m := r.manager
-	diskErr := err
-	if vfs.IsUnreadable(err) || vfs.IsUnreadableName(err) {
-		diskErr = r.dir.CheckDisk()
-	}
-	if vfs.IsDiskError(diskErr) {
-		_ = r.dir.Fail("load "+l.Partition().String(), diskErr)
-		return
-	}
-	failure := &brokenLog{StorageError: StorageError{Dir: r.dir.Path, Op: "load " + l.Partition().String(), Err: err}, log: l, entries: r.Entries.Of(l.Partition())}
-	// The checkpoint that keeps these entries will have our checksum. If it is unknown which gaps are losses, it must therefore allow all.
-	failure.entries.HasRecoveryPoint, failure.entries.TopicID = true, l.ProbableTopicID()
-	if failure.entries.GapsBelow < 0 {
-		failure.entries.GapsBelow = math.MaxInt64
-	}
-	r.dir.logCount.Add(1)
-	m.opts.Logger.Error("partition is offline, its log could not be loaded", "partition", l.Partition(), "dir", r.dir.Path, "err", err)
-	m.mu.Lock()
-	other := m.broken[l.Partition()]
-	if other == nil || other.log.IsFuture() {
-		m.broken[l.Partition()] = failure
-	}
-	m.mu.Unlock()
-	// The entry protects the log's journal records and checkpoint entries, and a partition has only one. A future log does not
-	// need it. A second current log is protected by taking its directory offline.
-	if other != nil && !other.log.IsFuture() && !l.IsFuture() {
-		_ = r.dir.Fail(failure.Op, err)
-	}
-}
-
-// brokenLog is a log that could not be loaded, or is absent.
-type brokenLog struct {
-	StorageError
-	log     *Log            // kept so that it can be deleted with its topic; nil if absent
-	entries datadir.Entries // what the checkpoints keep of it
-}
-
 func (r *dirLoad) addLoaded(l *Log, unsynced bool) {
 	m := r.manager
 	m.mu.Lock()
@@ -274,4 +219,84 @@ func (r *dirLoad) addLoaded(l *Log, unsynced bool) {
 		return
 	}
 	logs[l.Partition()] = l
+}
+
+// duplicateLogs are two logs of the same partition, found at startup. This happens if the broker is killed between the two
+// renames of a move between data directories, or if a data directory was offline while its replica was moved. The log with
+// the later leader epoch is kept or, if the epochs are equal, the longer one. The other is renamed with the suffix -stray,
+// or deleted if it is known to hold the same records as the kept one.
+type duplicateLogs struct{ first, second *Log }
+
+// resolveDuplicates keeps one log of each pair in m.duplicates and retires the other. It runs at the end of startup,
+// before the logs are used. It also deletes a future log that lies in the directory of its current log: that one could not be
+// deleted when its move was cancelled, and a later move has completed.
+func (m *Manager) resolveDuplicates() {
+	for _, d := range m.duplicates {
+		kept, other, suffix := d.resolve()
+		m.mu.Lock()
+		m.logMapFor(kept)[kept.Partition()] = kept
+		m.mu.Unlock()
+		m.opts.Logger.Warn("a partition has two logs in the data directories, one of them is taken out of service",
+			"partition", kept.Partition(), "kept", kept.Dir(), "logEndOffset", kept.LogEndOffset(), "leaderEpoch", kept.LatestEpoch(),
+			"other", other.Dir(), "otherLogEndOffset", other.LogEndOffset(), "otherLeaderEpoch", other.LatestEpoch(), "renamedTo", suffix)
+		if err := m.closeAndRenameLog(suffix, other); err != nil {
+			m.opts.Logger.Error("cannot rename the second log of a partition", "partition", other.Partition(), "dir", other.Dir(), "err", err)
+		}
+	}
+	m.duplicates = nil
+	for future := range m.Futures() {
+		if l := m.Get(future.Partition()); l != nil && filesOf(l).DataDir == filesOf(future).DataDir {
+			_ = m.closeAndRenameLog(datadir.DeleteSuffix, m.unregisterLog(m.futures, l.Partition())) // after an error the next start tries again
+		}
+	}
+}
+
+// resolve returns the log to keep, the other one, and the suffix that the other's directory gets.
+func (d duplicateLogs) resolve() (kept, other *Log, otherSuffix string) {
+	a, b := d.first, d.second
+	if a.IsFuture() {
+		return a, b, datadir.DeleteSuffix // both are copies of the current log
+	}
+	if createdNs(a) > createdNs(b) {
+		a, b = b, a
+	}
+	// b is the newer log. Either the replica was moved there, or b belongs to a newer topic with the same name.
+	if a.TopicID() != b.TopicID() && !a.TopicID().IsZero() && !b.TopicID().IsZero() {
+		return b, a, datadir.StraySuffix
+	}
+	switch order := cmp.Or(cmp.Compare(a.LatestEpoch(), b.LatestEpoch()), cmp.Compare(a.LogEndOffset(), b.LogEndOffset())); {
+	case order > 0:
+		return a, b, datadir.StraySuffix
+	case order < 0 || !endWithSameBatch(a, b):
+		return b, a, datadir.StraySuffix
+	}
+	return b, a, datadir.DeleteSuffix
+}
+
+// endWithSameBatch reports whether two logs end with the same batch, written in the same leader epoch. If they do, all earlier
+// batches are the same too.
+func endWithSameBatch(a, b *Log) bool {
+	if a.Size() == 0 && b.Size() == 0 {
+		return true
+	}
+	last := lastBatch(a)
+	return last.Length > 0 && last == lastBatch(b)
+}
+
+// lastBatch is the header of the last batch, or zero if there is none that can be read.
+func lastBatch(l *Log) (last protocol.RecordBatch) {
+	err := producersOf(l).ScanLastBytes(filesOf(l).Segments(), l.LogEndOffset(), 1, func(h *protocol.RecordBatch) { last = *h })
+	if err != nil {
+		return protocol.RecordBatch{}
+	}
+	return last
+}
+
+// createdNs is when the log's partition.metadata was written, 0 if that is unknown.
+func createdNs(l *Log) int64 {
+	info, err := filesOf(l).FS.Stat(filepath.Join(l.Dir(), PartitionMetadataName))
+	if err != nil {
+		return 0
+	}
+	return info.ModTime().UnixNano()
 }

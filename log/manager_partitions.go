@@ -22,6 +22,9 @@ type NewLog struct {
 	Dir       string  // a data directory's path or id; "" selects the one with the fewest logs
 }
 
+// ErrUnknownLog says that a partition has no such log on this broker.
+var ErrUnknownLog = errors.New("no such log")
+
 // Create returns the log of a partition, and creates it as [Manager.CreateAll] does if it does not exist. The arguments are
 // the fields of [NewLog]. If the log exists with another topic id, the error is INCONSISTENT_TOPIC_ID.
 func (m *Manager) Create(tp protocol.TopicPartition, topicID protocol.UUID, cfg *Config, dirHint string) (*Log, error) {
@@ -97,7 +100,7 @@ func (m *Manager) beginCreation(spec NewLog) (*Log, error) {
 }
 
 // commitCreation makes new logs durable and puts them in service. Their entries in the recovery point checkpoint show a later
-// start that gaps in them are losses (see gaps.go). Writing that file also syncs the names of their directories.
+// start that gaps in them are losses. Writing that file also syncs the names of their directories.
 func (d *dataDir) commitCreation(logs []*Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -206,7 +209,7 @@ func (m *Manager) remove(partitions []protocol.TopicPartition, suffixOf func(*Lo
 		}
 		delete(m.broken, tp)
 		m.mu.Unlock()
-		if err := m.deleteFuture(tp); err != nil && err != ErrUnknownLog { //nolint:errorlint // only the bare error means that there is no future log
+		if err := m.deleteFuture(tp); err != nil {
 			// The future log's data directory may have failed. Delete the current log anyway.
 			m.opts.Logger.Error("cannot delete the future log of a deleted partition", "partition", tp, "err", err)
 		}
@@ -222,9 +225,7 @@ func (m *Manager) remove(partitions []protocol.TopicPartition, suffixOf func(*Lo
 	}
 	err := m.closeAndRenameEach(logs, suffixOf)
 	for _, l := range logs {
-		if m.node.Cleaner != nil {
-			err = errors.Join(err, m.node.Cleaner.RemoveCheckpoint(l.DataDir(), l.Partition()))
-		}
+		err = errors.Join(err, m.node.Cleaner.RemoveCheckpoint(l.DataDir(), l.Partition()))
 	}
 	for _, l := range logs {
 		for _, stale := range m.StaleLogsOf(l) {
@@ -238,17 +239,20 @@ func (m *Manager) remove(partitions []protocol.TopicPartition, suffixOf func(*Lo
 func (m *Manager) DeleteFuture(tp protocol.TopicPartition) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+	if m.Future(tp) == nil {
+		return ErrUnknownLog
+	}
 	return m.deleteFuture(tp)
 }
 
-// deleteFuture is DeleteFuture for callers that hold m.changing.
+// deleteFuture deletes a partition's future log, if it has one. The caller holds m.changing.
 func (m *Manager) deleteFuture(tp protocol.TopicPartition) error {
 	future := m.unregisterLog(m.futures, tp)
 	if future == nil {
-		return ErrUnknownLog
+		return nil
 	}
-	defer m.resumeCleaning(tp)
-	return m.closeAndRenameLogs(datadir.DeleteSuffix, future)
+	defer m.node.Cleaner.Resume(tp)
+	return m.closeAndRenameLog(datadir.DeleteSuffix, future)
 }
 
 // unregisterLog removes a partition's log from the current or the future logs. It returns the log, or nil.
@@ -270,23 +274,20 @@ func (m *Manager) MarkStray(tp protocol.TopicPartition) error {
 	if l == nil {
 		return ErrUnknownLog
 	}
-	if m.node.Cleaner != nil {
-		// Remove the cleaner checkpoint. It would be wrong for a new log of the same partition, which is not compacted
-		// yet.
-		if err := m.node.Cleaner.RemoveCheckpoint(l.DataDir(), tp); err != nil {
-			m.opts.Logger.Warn("cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
-		}
+	// The cleaner's checkpoint would be wrong for a new log of the same partition, which is not compacted yet.
+	if err := m.node.Cleaner.RemoveCheckpoint(l.DataDir(), tp); err != nil {
+		m.opts.Logger.Warn("cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
 	}
-	return m.closeAndRenameLogs(datadir.StraySuffix, l)
+	return m.closeAndRenameLog(datadir.StraySuffix, l)
 }
 
-// closeAndRenameLogs closes logs that have been removed from all lists, and durably renames their directories. Only then it schedules the
+// closeAndRenameLog is closeAndRenameEach for one log.
+func (m *Manager) closeAndRenameLog(suffix string, l *Log) error {
+	return m.closeAndRenameEach([]*Log{l}, func(*Log) string { return suffix })
+}
+
+// closeAndRenameEach closes logs that have been removed from all lists, and durably renames their directories. Only then it schedules the
 // removal of deleted logs: otherwise a power cut could leave a part of their files under the old name.
-func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) error {
-	return m.closeAndRenameEach(logs, func(*Log) string { return suffix })
-}
-
-// closeAndRenameEach is closeAndRenameLogs with a suffix for each log.
 func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (first error) {
 	m.closeAndVoidTogether(logs)
 	renamed := make(map[*dataDir][]*Log)
@@ -320,7 +321,7 @@ func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (f
 			}
 		}
 	}
-	m.wakeBackground()
+	wake(m.kick)
 	return first
 }
 
@@ -344,4 +345,12 @@ func (d *dataDir) scheduleRemoval(tp protocol.TopicPartition, name string) {
 	l := d.newLog(tp, name, nil)
 	filesOf(l).Closed.Store(true)
 	d.ScheduleDeletion(diskOf(l), "", 0)
+}
+
+// logMapFor returns the map that the log belongs in: the current logs or the future logs.
+func (m *Manager) logMapFor(l *Log) map[protocol.TopicPartition]*Log {
+	if l.IsFuture() {
+		return m.futures
+	}
+	return m.logs
 }

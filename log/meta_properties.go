@@ -1,13 +1,14 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/barnabas-broker/barnabas/internal/base/properties"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
@@ -125,9 +126,7 @@ func (o *brokerIdentity) checkDirOwnership(dir string, p MetaProperties) error {
 		return fmt.Errorf("%s does not identify the owner of its directory: it has no cluster.id, broker.id or node.id. %s",
 			filepath.Join(dir, MetaPropertiesName), metaPropertiesRecovery)
 	}
-	if o.clusterID == "" {
-		o.clusterID = p.ClusterID
-	}
+	o.clusterID = cmp.Or(o.clusterID, p.ClusterID)
 	if o.nodeID < 0 {
 		o.nodeID = p.NodeID
 	}
@@ -147,7 +146,7 @@ func (o *brokerIdentity) checkDirOwnership(dir string, p MetaProperties) error {
 // CheckDirs returns an error if the broker nodeID cannot start with these data directories. A nodeID of -1 matches any
 // broker. CheckDirs only reads meta.properties and changes nothing.
 func CheckDirs(fsys FS, dirs []string, nodeID int32) error {
-	owner := brokerIdentity{clusterID: "", nodeID: nodeID, directories: make(map[protocol.UUID]string)}
+	owner := brokerIdentity{nodeID: nodeID, directories: make(map[protocol.UUID]string)}
 	for i, dir := range dirs {
 		if slices.Contains(dirs[:i], dir) {
 			return fmt.Errorf("data directory %s is named twice", dir)
@@ -169,56 +168,38 @@ func CheckDirs(fsys FS, dirs []string, nodeID int32) error {
 // AppendMetaProperties appends the contents of the file to dst as Java writes them: an
 // empty comment, a comment with the time, the properties.
 func AppendMetaProperties(dst []byte, p MetaProperties, now time.Time) []byte {
-	dst = append(dst, "#\n#"...)
-	dst = now.AppendFormat(dst, "Mon Jan 02 15:04:05 MST 2006")
-	dst = append(dst, '\n')
+	dst = fmt.Appendf(dst, "#\n#%s\n", now.Format("Mon Jan 02 15:04:05 MST 2006"))
+	add := func(key, value string) { // the keys need no escaping
+		if value != "" {
+			dst = fmt.Appendf(dst, "%s=%s\n", key, escapeProperty(value))
+		}
+	}
 	idKey := "broker.id"
 	if p.Version == 1 {
 		idKey = "node.id"
 	}
 	if p.NodeID >= 0 {
-		dst = appendProperty(dst, idKey, strconv.Itoa(int(p.NodeID)))
+		add(idKey, strconv.Itoa(int(p.NodeID)))
 	}
 	if !p.DirectoryID.IsZero() {
-		dst = appendProperty(dst, "directory.id", p.DirectoryID.String())
+		add("directory.id", p.DirectoryID.String())
 	}
-	dst = appendProperty(dst, "version", strconv.Itoa(p.Version))
-	if p.ClusterID != "" {
-		dst = appendProperty(dst, "cluster.id", p.ClusterID)
-	}
-	if p.InitialFeatures != "" {
-		dst = appendProperty(dst, initialFeaturesProperty, p.InitialFeatures)
-	}
-	if p.InitialControllers != "" {
-		dst = appendProperty(dst, initialControllersProperty, p.InitialControllers)
-	}
-	if p.MetadataDir != "" {
-		dst = appendProperty(dst, metadataDirProperty, p.MetadataDir)
-	}
+	add("version", strconv.Itoa(p.Version))
+	add("cluster.id", p.ClusterID)
+	add(initialFeaturesProperty, p.InitialFeatures)
+	add(initialControllersProperty, p.InitialControllers)
+	add(metadataDirProperty, p.MetadataDir)
 	return dst
 }
 
-// appendProperty appends a key=value line. It escapes the value as java.util.Properties does for a Writer. The keys used
-// here need no escaping.
-func appendProperty(dst []byte, key, value string) []byte {
-	dst = append(append(dst, key...), '=')
-	for i, r := range value {
-		switch {
-		case r == ' ' && i == 0, r == '\\', r == '=', r == ':', r == '#', r == '!':
-			dst = append(dst, '\\', byte(r))
-		case r == '\t':
-			dst = append(dst, '\\', 't')
-		case r == '\n':
-			dst = append(dst, '\\', 'n')
-		case r == '\r':
-			dst = append(dst, '\\', 'r')
-		case r == '\f':
-			dst = append(dst, '\\', 'f')
-		default:
-			dst = utf8.AppendRune(dst, r)
-		}
+// escapeProperty escapes a value as java.util.Properties does for a Writer. Unlike [properties.Escape], it leaves other characters in UTF-8.
+func escapeProperty(value string) string {
+	escapes := strings.NewReplacer(`\`, `\\`, "=", `\=`, ":", `\:`, "#", `\#`, "!", `\!`, "\t", `\t`, "\n", `\n`, "\r", `\r`, "\f", `\f`)
+	value = escapes.Replace(string([]rune(value))) // the conversion replaces each byte that is not UTF-8
+	if strings.HasPrefix(value, " ") {
+		return `\` + value
 	}
-	return append(dst, '\n')
+	return value
 }
 
 // parseJavaProperties reads properties in UTF-8, as Kafka writes this file. A later value of a key wins.
@@ -229,4 +210,71 @@ func parseJavaProperties(b []byte) (map[string]string, error) {
 		values[e.Name] = e.Value
 	}
 	return values, err
+}
+
+// checkMetaProperties reads meta.properties of all directories, which must belong to the
+// same broker of the same cluster, and writes those that are missing.
+func (m *Manager) checkMetaProperties() error {
+	owner := brokerIdentity{clusterID: m.clusterID, nodeID: m.nodeID, directories: make(map[protocol.UUID]string)}
+	for _, d := range m.onlineDirs() {
+		p, err := ReadMetaProperties(m.opts.FS, d.Path)
+		switch {
+		case vfs.IsNotExist(err):
+			d.id = protocol.NewUUID()
+			if !m.opts.ZooKeeper {
+				d.meta.Version = 1
+			}
+			continue
+		case errors.Is(err, ErrMetaProperties):
+			return fmt.Errorf("data directory %s: %w", d.Path, err)
+		case err != nil:
+			_ = d.Fail("read meta.properties", err)
+			continue
+		}
+		if err := owner.checkDirOwnership(d.Path, p); err != nil {
+			return err
+		}
+		if p.DirectoryID.IsZero() {
+			// The file predates directory ids (KIP-858). Add one, as Apache Kafka does.
+			p.DirectoryID = protocol.NewUUID()
+			if err := WriteMetaProperties(m.opts.FS, d.Path, p, m.opts.Now()); err != nil {
+				_ = d.Fail("write meta.properties", err)
+				continue
+			}
+		}
+		owner.directories[p.DirectoryID] = d.Path
+		d.id, d.meta = p.DirectoryID, p
+	}
+	m.clusterID, m.nodeID = owner.clusterID, max(owner.nodeID, 0)
+	if !m.opts.IdentifyLater {
+		clusterID := m.clusterID
+		if clusterID == "" {
+			clusterID = protocol.NewUUID().String()
+		}
+		m.Identify(clusterID, "")
+	}
+	return nil
+}
+
+// Identify writes meta.properties where it is missing or does not name the directory of the metadata store. It is called
+// once, before other goroutines use the manager.
+func (m *Manager) Identify(clusterID, metadataDir string) {
+	m.clusterID = clusterID
+	for _, d := range m.onlineDirs() {
+		p := d.meta
+		if p.DirectoryID.IsZero() {
+			p.ClusterID, p.NodeID, p.DirectoryID = clusterID, m.nodeID, d.id
+		}
+		if metadataDir != "" {
+			p.MetadataDir = metadataDir
+		}
+		if p == d.meta {
+			continue
+		}
+		if err := WriteMetaProperties(m.opts.FS, d.Path, p, m.opts.Now()); err != nil {
+			_ = d.Fail("write meta.properties", err)
+			continue
+		}
+		d.meta = p
+	}
 }

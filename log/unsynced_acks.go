@@ -24,7 +24,7 @@ var brokerEpochEntry = protocol.TopicPartition{Topic: checkpoint.OwnPrefix + "br
 
 func (d *dataDir) unsyncedAcksPath() string { return filepath.Join(d.Path, UnsyncedAcksName) }
 
-// StoreUnsyncedAcks durably notes that, in a broker epoch, only the given partitions may have acknowledged records without a sync.
+// StoreUnsyncedAcks durably records that, in a broker epoch, only the given partitions may have acknowledged records without a sync.
 // The caller serializes it with [Manager.ForgetUnsyncedAcks].
 func (m *Manager) StoreUnsyncedAcks(brokerEpoch int64, partitions []protocol.TopicPartition) error {
 	entries := []checkpoint.PartitionOffset{{Partition: brokerEpochEntry, Offset: brokerEpoch}}
@@ -40,7 +40,7 @@ func (m *Manager) StoreUnsyncedAcks(brokerEpoch int64, partitions []protocol.Top
 	return errors.Join(errs...)
 }
 
-// ForgetUnsyncedAcks durably removes what [Manager.StoreUnsyncedAcks] has noted. It needs no room on the disk.
+// ForgetUnsyncedAcks durably removes what [Manager.StoreUnsyncedAcks] has recorded. It needs no room on the disk.
 func (m *Manager) ForgetUnsyncedAcks() error {
 	var errs []error
 	for _, d := range m.onlineDirs() {

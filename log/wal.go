@@ -86,7 +86,7 @@ func OpenWAL(fsys FS, dir string, segmentSize int64) (*WAL, error) {
 	return w, nil
 }
 
-// segment.Handle opens a file, and adds it as the newest segment.
+// openSegment opens a file, and adds it as the newest segment.
 func (w *WAL) openSegment(baseOffset int64, flag int) (*walSegment, error) {
 	path := filepath.Join(w.dir, segment.FileName(baseOffset, segment.LogSuffix))
 	file, err := w.fs.OpenFile(path, flag, 0o644)

@@ -11,9 +11,25 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/replica"
+	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
+
+// OnRepairNeeded sets a function that is called after [Log.Damage] of a log has changed. It must not block or take the log's lock.
+func (m *Manager) OnRepairNeeded(notify func(*Log)) { m.node.OnRepairNeeded.Store(&notify) }
+
+// Damage returns the known damage of all current logs, sorted by partition and offset.
+func (m *Manager) Damage() (all []Damage) {
+	for _, l := range m.currentLogs() {
+		all = append(all, l.Damage()...)
+	}
+	slices.SortStableFunc(all, func(a, b Damage) int { return datadir.ComparePartitions(a.Partition, b.Partition) })
+	return all
+}
+
+// DamageHistory returns a copy of the history of the damage in all logs. Any goroutine may call it.
+func (m *Manager) DamageHistory() segment.DamageHistory { return m.node.Files.DamageHistory() }
 
 // The background check verifies the batches that no client reads, so that damage is found while other replicas still have good
 // copies. One goroutine goes through the logs in the order of their names, round after round. It uses direct I/O where the system
@@ -37,10 +53,7 @@ const (
 // SetCheckRate sets how many bytes a second the background check reads. At 0, which is the initial rate, it is off.
 func (m *Manager) SetCheckRate(bytesPerSecond int64) {
 	if m.checkRate.Swap(bytesPerSecond) != bytesPerSecond {
-		select {
-		case m.checkRateChanged <- struct{}{}:
-		default:
-		}
+		wake(m.checkRateChanged)
 	}
 }
 
@@ -130,7 +143,7 @@ func (c *backgroundCheck) beginRound() {
 	c.logs = slices.DeleteFunc(c.manager.currentLogs(), func(l *Log) bool {
 		return filesOf(l).IsEmpty() || datadir.ComparePartitions(l.Partition(), c.partition) < 0
 	})
-	slices.SortFunc(c.logs, func(a, b *Log) int { return datadir.ComparePartitions(a.Partition(), b.Partition()) })
+	slices.SortFunc(c.logs, compareLogs)
 }
 
 func (m *Manager) recheckDamage() {
