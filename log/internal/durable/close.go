@@ -23,10 +23,7 @@ func (st *State) NeedsNoShutdownWrite() bool {
 func (st *State) PrepareCleanShutdown() error {
 	st.Files.Mu.Lock()
 	defer st.Files.Mu.Unlock()
-	if err := st.prepareCleanShutdownLocked(); err != nil {
-		return st.Files.Fail("close", err)
-	}
-	return nil
+	return st.Files.Fail("close", st.prepareCleanShutdownLocked())
 }
 
 func (st *State) prepareCleanShutdownLocked() error {
@@ -113,4 +110,20 @@ func (st *State) RenameFutureToCurrent() error {
 		}
 	}
 	return nil
+}
+
+// SetSuccessor names the log that is about to replace this one, or nil if the replacement has failed. A log with a
+// successor rejects appends and truncations.
+func (st *State) SetSuccessor(next *State) {
+	st.Files.Mu.Lock()
+	defer st.Files.Mu.Unlock()
+	st.Successor = next
+}
+
+// ReleaseWaiters is for a log whose batches are all durable in its successor.
+func (st *State) ReleaseWaiters() {
+	st.Files.Mu.Lock()
+	st.raiseSyncedOffsetLocked(st.Files.LogEndOffset())
+	st.Files.Mu.Unlock()
+	st.NotifyWaiters(nil)
 }

@@ -43,13 +43,10 @@ func (d *Shared) ScheduleDeletion(l *State, name string, delay time.Duration) {
 func (d *deletionQueue) NextDueTime() (time.Time, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var next time.Time
-	for i, x := range d.Waiting {
-		if i == 0 || x.due.Before(next) {
-			next = x.due
-		}
+	if len(d.Waiting) == 0 {
+		return time.Time{}, false
 	}
-	return next, len(d.Waiting) > 0
+	return slices.MinFunc(d.Waiting, func(a, b deletion) int { return a.due.Compare(b.due) }).due, true
 }
 
 // deletionRetry is the delay before a failed removal is retried.
@@ -115,7 +112,6 @@ func (st *State) flushRetentionBeforeRemoval() error {
 // base offset, to end in .deleted. They are removed after file.delete.delay.ms. Readers that have the files open can
 // continue to read. After an error DeleteSegmentLocked can be called again.
 func (st *State) DeleteSegmentLocked(s *segment.Segment, producers *producer.StateManager, reason string) error {
-	dir := st.Files.Dir()
 	delay := st.Files.Config().FileDeleteDelay
 	st.Files.MarkSegmentGone(s)
 	if err := st.Files.CloseSegmentLocked(s); err != nil {
@@ -125,7 +121,7 @@ func (st *State) DeleteSegmentLocked(s *segment.Segment, producers *producer.Sta
 		if suffix == segment.TxnIndexSuffix && s.TxnIndex.Load() == nil {
 			continue
 		}
-		err := st.DeleteLater(s.Path(dir, suffix), delay)
+		err := st.DeleteLater(s.Path(st.Files.Dir(), suffix), delay)
 		if err != nil && (suffix == segment.LogSuffix || !vfs.IsSingleFileError(err)) {
 			return err // a leftover index is tolerated: the next start removes it
 		}
@@ -146,12 +142,12 @@ func (st *State) DeleteLater(path string, delay time.Duration) error {
 	return st.DeleteLaterAs(path, segment.DeletedSuffix, delay)
 }
 
+// DeleteLaterAs is [State.DeleteLater] with another suffix.
 func (st *State) DeleteLaterAs(path, suffix string, delay time.Duration) error {
 	deleted := path + suffix
-	if err := st.Files.FS.Rename(path, deleted); err != nil {
-		if vfs.IsNotExist(err) {
-			return nil
-		}
+	if err := st.Files.FS.Rename(path, deleted); vfs.IsNotExist(err) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	st.Dir.ScheduleDeletion(st, filepath.Base(deleted), delay)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
@@ -30,14 +31,13 @@ type flush struct {
 	unwritten   error // why an index or the leader epochs could not be written
 }
 
-// Flush makes everything appended so far durable, with the indexes, producer snapshots
-// and leader epochs that belong to it, and raises the recovery point.
+// Flush makes everything appended so far durable, with all that is derived from it, and raises the recovery point.
 func (st *State) Flush() error {
-	if err := st.FlushTo(st.Files.LogEndOffset()); err != nil {
-		return st.Files.Fail("flush", err)
-	}
-	return nil
+	return st.Files.Fail("flush", st.FlushTo(st.Files.LogEndOffset()))
 }
+
+// IsFlushed reports whether the recovery point is at the end of the log.
+func (st *State) IsFlushed() bool { return st.RecoveryPoint() >= st.Files.LogEndOffset() }
 
 // FlushIfBehind flushes the log unless its recovery point is at its end.
 func (st *State) FlushIfBehind() error {
@@ -45,6 +45,18 @@ func (st *State) FlushIfBehind() error {
 		return nil
 	}
 	return st.Flush()
+}
+
+// FlushRetention makes the deletion of the oldest segments durable, and writes the leader epochs without them.
+func (st *State) FlushRetention() error {
+	start := st.Files.LocalStartOffset()
+	err := st.FlushTo(st.Files.Segments()[0].BaseOffset)
+	st.Files.Mu.Lock()
+	defer st.Files.Mu.Unlock()
+	if err == nil && st.Files.LocalStartOffset() == start {
+		st.IsRetentionUnflushed.Store(false)
+	}
+	return err
 }
 
 // FlushTo is like Flush, but only for the records below offset.
@@ -135,20 +147,11 @@ func (st *State) endFlushLocked(f *flush) error {
 	if f.unwritten != nil {
 		return f.unwritten
 	}
-	// The recovery point does not pass the last batch, because the next segment may begin there (see gaps.go).
+	// The recovery point does not pass the last batch, because the next segment may begin there (see gaps.go in package segment).
 	st.recoveryPoint.Store(max(st.RecoveryPoint(), min(f.offset, st.Files.BatchesEndLocked())))
 	st.LastFlushMs.Store(st.Files.NowMs())
 	st.Files.DataDir.RecoveryPoints.MarkStale()
 	return nil
-}
-
-// DeferFlushIfDiskFull takes the result of the flush at the end of an operation. If the disk was full, all files are synced
-// and the operation has succeeded. The flusher writes the rest when there is room.
-func (st *State) DeferFlushIfDiskFull(err error) error {
-	if vfs.IsDiskFull(err) && st.Dir.Flusher.postponeIfTemporary(st, err) {
-		return nil
-	}
-	return err
 }
 
 // FlushInactiveLogs flushes logs that take no appends at the moment, because they are being created, loaded or closed. Unlike a
@@ -161,8 +164,7 @@ func (d *Shared) FlushInactiveLogs(ctx context.Context, logs []*State, sharedFro
 	if failed == nil {
 		failed = func(_ *State, err error) error { return err }
 	}
-	syncAll := d.fileSystemSyncFunc(len(logs), sharedFrom)
-	if syncAll == nil {
+	if !d.maySyncFileSystem(len(logs), sharedFrom) {
 		return datadir.InParallel(ctx, d.Env, logs, func(l *State) error {
 			var err error
 			_ = datadir.RetryOnShortage(func() error {
@@ -190,7 +192,7 @@ func (d *Shared) FlushInactiveLogs(ctx context.Context, logs []*State, sharedFro
 		f.unwritten = cmp.Or(f.unwritten, epochsErr)
 		return nil
 	})
-	syncErr := syncAll()
+	syncErr := d.syncFileSystem()
 	if err = cmp.Or(err, syncErr); err != nil {
 		return err
 	}
@@ -213,17 +215,15 @@ const (
 	SharedJournalSyncFrom  = 1024
 )
 
-// fileSystemSyncFunc returns a function that syncs the directory's whole file system, if count is at least from. It returns nil
-// if there are fewer logs, if such a sync is not known to reach the disk, or if some log may be in another file system.
-func (d *Shared) fileSystemSyncFunc(count, from int) func() error {
+// maySyncFileSystem reports whether one sync of the whole file system can serve count logs. It cannot if count is below from, if such a
+// sync is not known to reach the disk, or if some log may be in another file system.
+func (d *Shared) maySyncFileSystem(count, from int) bool {
 	_, hasCall := d.FS.(fileSystemSyncer)
 	if !hasCall || d.HasLinks || count < cmp.Or(d.SharedSyncFrom, from) {
-		return nil
+		return false
 	}
-	if fsys, ok := d.FS.(interface{ CanSyncAll(string) bool }); ok && !fsys.CanSyncAll(d.Path) {
-		return nil
-	}
-	return d.syncFileSystem
+	fsys, canTell := d.FS.(interface{ CanSyncAll(string) bool })
+	return !canTell || fsys.CanSyncAll(d.Path)
 }
 
 type fileSystemSyncer interface{ SyncAll(string) error }
@@ -252,16 +252,105 @@ func (d *Shared) HasEarlierWriteError() bool {
 	return err != nil && !errors.Is(err, errors.ErrUnsupported)
 }
 
-func (st *State) IsFlushed() bool { return st.RecoveryPoint() >= st.Files.LogEndOffset() }
+// flusher flushes the rolled segments of one data directory in the background, one log at a time. No acknowledgement waits for it: those are
+// served by the directory's [syncer].
+type flusher struct {
+	dir *Shared
 
-// FlushRetention makes the deletion of the oldest segments durable, and writes the leader epochs without them.
-func (st *State) FlushRetention() error {
-	start := st.Files.LocalStartOffset()
-	err := st.FlushTo(st.Files.Segments()[0].BaseOffset)
-	st.Files.Mu.Lock()
-	defer st.Files.Mu.Unlock()
-	if err == nil && st.Files.LocalStartOffset() == start {
-		st.IsRetentionUnflushed.Store(false)
+	mu     sync.Mutex
+	flush  map[*State]int64 // logs to flush, and up to which offset
+	order  []*State         // the keys of flush, oldest request first
+	later  []*State         // logs whose flush or sync failed for a temporary reason and is repeated later
+	wake   chan struct{}
+	closed bool
+}
+
+// FlushInBackground asks the flusher to flush the log up to offset.
+func (st *State) FlushInBackground(offset int64) {
+	f := st.Dir.Flusher
+	f.mu.Lock()
+	if _, queued := f.flush[st]; !queued {
+		f.order = append(f.order, st)
+	}
+	f.flush[st] = max(f.flush[st], offset)
+	f.mu.Unlock()
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run handles requests until ctx is done. Before it returns, it completes the requests made up to that point, and those of the syncer.
+func (f *flusher) Run(ctx context.Context) {
+	for {
+		select {
+		case <-f.wake:
+			f.HandlePendingRequests()
+		case <-ctx.Done():
+			f.mu.Lock()
+			f.closed = true
+			f.mu.Unlock()
+			f.dir.Syncer.close()
+			f.HandlePendingRequests()
+			return
+		}
+	}
+}
+
+// HandlePendingRequests runs the queued flushes in the caller's goroutine.
+func (f *flusher) HandlePendingRequests() {
+	for {
+		f.mu.Lock()
+		if len(f.order) == 0 {
+			f.mu.Unlock()
+			return
+		}
+		l := f.order[0]
+		offset := f.flush[l]
+		f.order = f.order[1:]
+		delete(f.flush, l)
+		f.mu.Unlock()
+		if err := l.FlushTo(offset); err != nil {
+			_ = l.Files.Fail("flush", err)
+			f.postponeIfTemporary(l, err)
+		}
+	}
+}
+
+// postponeIfTemporary schedules another flush of the log if err is temporary, and reports whether it did.
+func (f *flusher) postponeIfTemporary(l *State, err error) bool {
+	if !vfs.IsResourceShortage(err) {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed {
+		return false
+	}
+	f.later = append(f.later, l)
+	return true
+}
+
+// RequeuePostponed queues the flushes that postponeIfTemporary has postponed, and the syncs that their waiters need.
+func (f *flusher) RequeuePostponed() {
+	f.mu.Lock()
+	later := f.later
+	f.later = nil
+	f.mu.Unlock()
+	for _, l := range later {
+		l.FlushInBackground(l.Files.LogEndOffset())
+		l.NotifyWaiters(nil)
+	}
+	if f.dir.NoBackground && len(later) > 0 {
+		f.HandlePendingRequests()
+	}
+}
+
+// DeferFlushIfDiskFull takes the result of the flush at the end of an operation. If the disk was full, all files are synced
+// and the operation has succeeded. The flusher writes the rest when there is room.
+func (st *State) DeferFlushIfDiskFull(err error) error {
+	if vfs.IsDiskFull(err) && st.Dir.Flusher.postponeIfTemporary(st, err) {
+		return nil
 	}
 	return err
 }

@@ -28,12 +28,15 @@ type pendingRecord struct {
 
 func (t pendingRecord) size() int64 { return t.to.pos - t.from.pos }
 
-// If a log has more unsynced bytes than this, to sync its own file is cheaper than to write them to the journal as well.
+// MaxJournaledSize limits a record of the journal. If a log has more unsynced bytes, to sync its own file is cheaper than to write them twice.
 const MaxJournaledSize = 256 << 10
 
 // takeRecordLocked returns the batches of the log that no frame has yet, and moves the log's cursor behind them. ok is false if the
 // journal cannot be used for them.
 func (st *State) takeRecordLocked() (t pendingRecord, ok bool) {
+	if st.DurableOffset() >= st.Files.LogEndOffset() {
+		return t, false // another sync has made the batches durable, so syncOwnFiles only notifies the waiters
+	}
 	s := st.Files.Segments().Active()
 	t = pendingRecord{log: st, truncations: st.Files.Truncations.Load(), from: st.journaled, to: journalCursor{s, st.Files.LogEndOffset(), s.Size.Load()}}
 	// A start finds the log by its topic id, and restores batches only into segments whose files it finds.
@@ -56,12 +59,12 @@ func (st *State) PlaceJournalCursorLocked(s *segment.Segment) {
 	}
 }
 
-// endJournaling raises the log's durable offset if the tail has been written and synced. If it has not, the log syncs its own files next.
+// endJournaling raises the log's durable offset if the pending record has been written and synced. If it has not, the log syncs its own files next.
 // The records of a log end in the order in which they were taken.
 func (st *State) endJournaling(t *pendingRecord, isWritten bool) {
 	st.Files.Mu.Lock()
 	defer st.Files.Mu.Unlock()
-	// If the frame with the log's previous tail has failed, this tail follows a gap, and a start could not restore it.
+	// If the frame with the log's previous record has failed, a start could not restore this one, because it would lack the batches before.
 	followsDurable := t.from.offset <= st.DurableOffset()
 	if isWritten && followsDurable && !t.isOutdated() {
 		st.durableOffset.Store(max(st.DurableOffset(), t.to.offset))
@@ -70,7 +73,7 @@ func (st *State) endJournaling(t *pendingRecord, isWritten bool) {
 	}
 }
 
-// isOutdated reports whether the log may have been truncated or retired since the tail was taken.
+// isOutdated reports whether the log may have been truncated or retired since the record was taken.
 func (t pendingRecord) isOutdated() bool {
 	return t.log.Files.Truncating.Load() || t.log.Files.Truncations.Load() != t.truncations
 }
@@ -79,13 +82,13 @@ func (t pendingRecord) isOutdated() bool {
 // their own files, which reports any error.
 func reserveFrame(j *journal.Journal, records []pendingRecord) *journal.Frame {
 	size := int64(0)
-	for i := range records {
-		size += journal.RecordSize + records[i].size()
+	for _, t := range records {
+		size += journal.RecordSize + t.size()
 	}
 	buf := j.NewFrameBuffer(size)
-	for i := range records {
+	for _, t := range records {
 		var ok bool
-		if buf, ok = records[i].appendRecord(buf); !ok {
+		if buf, ok = t.appendRecord(buf); !ok {
 			return nil
 		}
 	}
@@ -114,7 +117,8 @@ func (st *State) SyncNote() (note journal.SyncNote, ok bool) {
 	defer st.Files.Mu.Unlock()
 	// A start would take the offsets between the last batch and the log end offset for lost.
 	offset, taken := min(st.syncedOffset.Load(), st.Files.BatchesEndLocked()), pendingRecord{log: st, truncations: st.Files.Truncations.Load()}
-	note = journal.SyncNote{Partition: st.Files.Partition, Offset: offset, Epoch: checkpoint.EpochEntry{Epoch: -1}, IsOutdated: func() bool { return taken.isOutdated() || st.Files.Err() != nil }}
+	isOutdated := func() bool { return taken.isOutdated() || st.Files.Err() != nil }
+	note = journal.SyncNote{Partition: st.Files.Partition, Offset: offset, Epoch: checkpoint.EpochEntry{Epoch: -1}, IsOutdated: isOutdated}
 	if epochs := st.Files.Epochs.Load(); epochs != nil {
 		for _, e := range slices.Backward(epochs.Entries()) {
 			if e.StartOffset < offset {
@@ -143,14 +147,11 @@ func (d *Shared) syncJournaled(keys map[journal.Key]bool, isOld bool) (members [
 			unsynced = append(unsynced, l)
 		}
 	}
-	if syncAll := d.fileSystemSyncFunc(len(unsynced), SharedJournalSyncFrom); syncAll != nil {
-		return members, d.syncBatchesTogether(unsynced, syncAll)
+	if d.maySyncFileSystem(len(unsynced), SharedJournalSyncFrom) {
+		return members, d.syncBatchesTogether(unsynced)
 	}
 	return members, datadir.InParallel(context.Background(), d.Env, unsynced, func(l *State) error {
-		if err := l.SyncBatches(); err != nil {
-			return l.Files.Fail("sync", err)
-		}
-		return nil
+		return l.Files.Fail("sync", l.SyncBatches())
 	})
 }
 

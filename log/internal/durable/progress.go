@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 )
 
-// datadir.ProgressNote returns the current note of the log. The note's epochs share memory with the epoch cache and must not be
+// progressNote returns the current note of the log. The note's epochs share memory with the epoch cache and must not be
 // modified.
 func (st *State) progressNote() datadir.ProgressNote {
 	segments, end, size := st.Files.SegmentsAndEnd()

@@ -5,16 +5,12 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
+	"github.com/barnabas-broker/barnabas/log/internal/journal"
 	"github.com/barnabas-broker/barnabas/log/internal/replay"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
-// State knows how much of one log is on the disk, and brings the rest there. Three offsets say how far that has come, and each is at
-// least as high as the one before:
-//
-//	recovery point   the batches below are synced, and so is all that is derived from them
-//	synced offset    the batches below are synced in the log's own files
-//	durable offset   the batches below are synced there or in the journal; an acknowledgement waits for this one
+// State knows how much of one log is on the disk, and brings the rest there. The package comment explains its three offsets.
 type State struct {
 	// Constant after Init.
 	Files     *segment.Set
@@ -32,7 +28,7 @@ type State struct {
 	waiters   []Waiter
 	journaled journalCursor
 	Successor *State       // of the log that replaces this one in a move between data directories
-	Rest      func() error // remaining steps of a half-done operation, see unfinished.go
+	Rest      func() error // remaining steps of a half-done operation, see FinishOrGoOfflineLocked
 	syncState syncState
 
 	dirty                atomic.Bool // the log is queued for a progress note
@@ -40,7 +36,7 @@ type State struct {
 
 	// These exist only as entries of the checkpoints.
 	HasLeaderAcks            atomic.Bool
-	CleanBelow, RemovedBelow atomic.Int64 // see StoredBounds
+	cleanBelow, removedBelow atomic.Int64 // see StoredBounds
 }
 
 // Init prepares the state of a log that has nothing on the disk yet.
@@ -57,8 +53,8 @@ func (st *State) Resume(recoveryPoint int64, e datadir.Entries) {
 		// Compaction touches only committed records. The high watermark may be lost too, but the active segment is never compacted.
 		e.Bounds.RemovedBelow = max(st.Files.HighWatermark(), st.Files.Segments().Active().BaseOffset)
 	}
-	st.CleanBelow.Store(e.Bounds.CleanBelow)
-	st.RemovedBelow.Store(e.Bounds.RemovedBelow)
+	st.cleanBelow.Store(e.Bounds.CleanBelow)
+	st.removedBelow.Store(e.Bounds.RemovedBelow)
 	st.HasLeaderAcks.Store(e.HasLeaderAcks)
 }
 
@@ -94,16 +90,47 @@ func (st *State) Entries(withSegments bool) datadir.Entries {
 
 // StoredBounds returns the bounds without what the cleaner's checkpoint adds.
 func (st *State) StoredBounds() datadir.CompactionBounds {
-	return datadir.CompactionBounds{CleanBelow: st.CleanBelow.Load(), RemovedBelow: st.RemovedBelow.Load()}
+	return datadir.CompactionBounds{CleanBelow: st.cleanBelow.Load(), RemovedBelow: st.removedBelow.Load()}
 }
 
+// SetBounds replaces the bounds. The next recovery point checkpoint stores them.
 func (st *State) SetBounds(b datadir.CompactionBounds) {
-	st.CleanBelow.Store(b.CleanBelow)
-	st.RemovedBelow.Store(b.RemovedBelow)
+	st.cleanBelow.Store(b.CleanBelow)
+	st.removedBelow.Store(b.RemovedBelow)
 	st.Files.DataDir.RecoveryPoints.MarkStale()
 }
 
 // EndsBelowBounds reports whether the log is known to lack records that its sources had.
 func (st *State) EndsBelowBounds() bool {
-	return st.Files.LogEndOffset() < max(st.CleanBelow.Load(), st.RemovedBelow.Load())
+	return st.Files.LogEndOffset() < max(st.cleanBelow.Load(), st.removedBelow.Load())
+}
+
+// Shared is what the logs of one data directory share to reach its disk.
+type Shared struct {
+	*datadir.Dir
+	Journal   *journal.Journal
+	Syncer    *syncer
+	Flusher   *flusher
+	Deletions deletionQueue
+	owner     Owner
+
+	dirtyMu sync.Mutex
+	dirty   []*State // logs that have changed since their last progress note
+}
+
+// Owner knows which logs a data directory has.
+type Owner interface {
+	// States returns the current logs, without the future ones, in a new slice.
+	States() []*State
+	// UnloadedLogError returns the error of a log that could not be loaded and may need the journal's records with these keys, or nil.
+	UnloadedLogError(keys map[journal.Key]bool) error
+}
+
+// NewShared touches no file, and starts no goroutine. A journalFileSize of 0 selects the default.
+func NewShared(dir *datadir.Dir, owner Owner, journalFileSize int64) *Shared {
+	d := &Shared{Dir: dir, owner: owner}
+	d.Journal = journal.New(dir, journalFileSize, d.syncJournaled)
+	d.Syncer = &syncer{dir: d, slots: make(chan struct{}, datadir.ParallelSyncs)}
+	d.Flusher = &flusher{dir: d, flush: map[*State]int64{}, wake: make(chan struct{}, 1)}
+	return d
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/journal"
 )
 
-// syncer makes the logs of one data directory durable for the callers of [replica.Log.WaitDurable]. It works in rounds. A round takes all queued
+// syncer makes the logs of one data directory durable for the callers of [State.QueueSync]. It works in rounds. A round takes all queued
 // logs, and writes their new batches to one frame of the directory's [journal], so that they share one sync. A log that cannot use the
 // journal syncs its own files beside the rounds.
 //
@@ -21,7 +21,7 @@ type syncer struct {
 	dir      *Shared
 	hasQueue atomic.Bool // queue is not empty; changed with mu held
 
-	mu           sync.Mutex // may be locked while a log's mu is held, but not the other way round
+	mu           sync.Mutex // may be locked while a log's lock is held, but not the other way round
 	queue        []*State
 	rounds       int           // how many rounds are under way
 	isCollecting bool          // the newest round is still taking its logs, and has no place in the journal yet
@@ -44,11 +44,8 @@ const (
 	syncOwnFiles           // it syncs its own files, and is queued again afterwards if necessary
 )
 
-const (
-
-	// Rounds overlap only if a sync takes at least this long. Otherwise smaller rounds would cost more CPU time than they save latency.
-	minOverlappedSync = time.Millisecond
-)
+// Rounds overlap only if a sync takes at least this long. Otherwise smaller rounds would cost more CPU time than they save latency.
+const minOverlappedSync = time.Millisecond
 
 // nextRoundDelay returns how long after the newest round the next one may begin. ok is false if it has to wait for the end of a round.
 //
@@ -65,7 +62,7 @@ func nextRoundDelay(rounds int, syncTime time.Duration) (delay time.Duration, ok
 	return syncTime / (journal.MaxRounds - 2), true
 }
 
-// enqueue queues a log for the next round. The caller holds the log's mu. It returns false if the syncer is closed.
+// enqueue queues a log for the next round. The caller holds the log's lock. It returns false if the syncer is closed.
 func (s *syncer) enqueue(l *State) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,19 +74,19 @@ func (s *syncer) enqueue(l *State) bool {
 	return true
 }
 
-// Start begins a round if one is due. With [log.ManagerOptions.NoBackground], it runs the round itself.
+// Start begins a round if one is due. Without background work, it runs the round itself.
 func (s *syncer) Start() {
 	if !s.hasQueue.Load() {
 		return
 	}
-	if s.dir.NoBackground {
-		s.runPending()
-		return
-	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	runsHere := s.dir.NoBackground && s.claimRoundLocked()
 	if !s.closed { // otherwise close has taken care of the queue
 		s.startRoundLocked()
+	}
+	s.mu.Unlock()
+	if runsHere {
+		s.runRounds()
 	}
 }
 
@@ -123,16 +120,6 @@ func (s *syncer) onTimer() {
 	s.timer = nil
 	s.mu.Unlock()
 	s.Start()
-}
-
-// runPending runs the due rounds in the caller's goroutine. It is for [log.ManagerOptions.NoBackground].
-func (s *syncer) runPending() {
-	s.mu.Lock()
-	isDue := s.claimRoundLocked()
-	s.mu.Unlock()
-	if isDue {
-		s.runRounds()
-	}
 }
 
 // runRounds runs the round that the caller has claimed, and each further one that is due when the last has ended.
@@ -198,12 +185,7 @@ func takeRecords(logs []*State) (records []pendingRecord, others, left []*State)
 			return records, others, logs[i:]
 		}
 		l.Files.Mu.Lock()
-		// If another sync has made the batches durable, syncOwnFiles only notifies the waiters.
-		t, ok := pendingRecord{}, false
-		if l.DurableOffset() < l.Files.LogEndOffset() {
-			t, ok = l.takeRecordLocked()
-		}
-		if ok {
+		if t, ok := l.takeRecordLocked(); ok {
 			l.syncState = syncIdle
 			records, size = append(records, t), size+journal.RecordSize+t.size()
 		} else {
@@ -219,8 +201,7 @@ func takeRecords(logs []*State) (records []pendingRecord, others, left []*State)
 func (s *syncer) commit(frame *journal.Frame) bool {
 	began := time.Now()
 	defer s.dir.Journal.StartUpkeep(frame)
-	err := s.dir.Journal.Commit(frame)
-	if err != nil {
+	if err := s.dir.Journal.Commit(frame); err != nil {
 		s.dir.WarnRateLimited("write the journal", err)
 		return false
 	}

@@ -8,22 +8,20 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-// Waiter is a call of WaitDurable whose callback has not run yet.
+// Waiter is a call of [State.QueueSync] whose callback has not run yet.
 type Waiter struct {
 	offset int64
 	done   func(error)
 }
 
-// WaitDurable calls done when everything below offset has been synced to the disk, or when that has failed. One sync can
-// serve the waiting calls of several logs in a data directory. done is called by a goroutine of the directory's [syncer], or at
-// once if there is nothing to wait for, and must not block. If another log has replaced this one, the call waits for that log
-// instead. If the records are truncated, done gets [ErrTruncated].
+// WaitDurable is [State.QueueSync], and starts the sync.
 func (st *State) WaitDurable(offset int64, done func(error)) {
 	st.QueueSync(offset, done)
 	st.Dir.Syncer.Start()
 }
 
-// QueueSync is like [replica.Log.WaitDurable], but the sync may not begin until the caller calls [log.Manager.StartSyncs].
+// QueueSync calls done, which must not block, when the durable offset has reached offset, or when that has failed. The sync may not begin
+// until the caller starts the directory's syncer. If another log has replaced this one, the call waits for that log instead.
 func (st *State) QueueSync(offset int64, done func(error)) {
 	st.Files.Mu.Lock()
 	if next := st.Successor; next != nil && st.Files.Closed.Load() {
@@ -54,7 +52,8 @@ func (st *State) StartSyncLocked() {
 	end := st.Files.LogEndOffset()
 	st.waiters = append(st.waiters, Waiter{end, func(error) {}})
 	st.requestSyncLocked(end)
-	if !st.Files.NoBackground { // otherwise the round would run here, and needs mu
+	// Without background work, Start runs the sync in this goroutine. That would deadlock, because we hold the log's lock.
+	if !st.Files.NoBackground {
 		st.Dir.Syncer.Start()
 	}
 }
@@ -116,22 +115,6 @@ func (st *State) takeWaitersLocked(which func(Waiter) bool) (taken []Waiter) {
 	return taken
 }
 
-// SetSuccessor names the log that is about to replace this one, or nil if the replacement has failed. A log with a
-// successor rejects appends and truncations.
-func (st *State) SetSuccessor(next *State) {
-	st.Files.Mu.Lock()
-	defer st.Files.Mu.Unlock()
-	st.Successor = next
-}
-
-// ReleaseWaiters is for a log whose batches are all durable in its successor.
-func (st *State) ReleaseWaiters() {
-	st.Files.Mu.Lock()
-	st.raiseSyncedOffsetLocked(st.Files.LogEndOffset())
-	st.Files.Mu.Unlock()
-	st.NotifyWaiters(nil)
-}
-
 // SyncBatches makes the batches appended so far durable in the log's own files, but does not sync their indexes. That is
 // enough for an acknowledgement. The recovery point does not advance, so recovery will still check the indexes.
 func (st *State) SyncBatches() error {
@@ -166,7 +149,7 @@ func (st *State) beginBatchSync() batchSync {
 	b := batchSync{log: st, truncations: st.Files.Truncations.Load()}
 	segments, end, size := st.Files.SegmentsAndEnd()
 	if from := st.syncedOffset.Load(); from < end {
-		b.segments = segments[max(0, segments.Floor(from)):]
+		b.segments = segments.From(from)
 		b.hasNewFiles = segments.Active().BaseOffset >= from
 		b.end = journalCursor{segments.Active(), end, size}
 	}
@@ -187,13 +170,13 @@ func (b *batchSync) finish() {
 	}
 }
 
-// syncBatchesTogether is [State.SyncBatches] for many logs, by the function syncAll that syncs their whole file system.
-func (d *Shared) syncBatchesTogether(logs []*State, syncAll func() error) (first error) {
+// syncBatchesTogether is [State.SyncBatches] for many logs, by one sync of their whole file system.
+func (d *Shared) syncBatchesTogether(logs []*State) (first error) {
 	syncs := make([]batchSync, len(logs))
 	for i, l := range logs {
 		syncs[i] = l.beginBatchSync()
 	}
-	if err := syncAll(); err != nil {
+	if err := d.syncFileSystem(); err != nil {
 		return d.Fail("sync the logs", err)
 	}
 	for _, b := range syncs {
@@ -205,12 +188,11 @@ func (d *Shared) syncBatchesTogether(logs []*State, syncAll func() error) (first
 				err = b.log.Files.SyncSegmentBy(s, vfs.CheckWriteback)
 			}
 		}
-		if err != nil {
-			failure := b.log.Files.Fail("sync", err)
-			first = cmp.Or(first, failure)
-			continue
+		if err == nil {
+			b.finish()
 		}
-		b.finish()
+		failure := b.log.Files.Fail("sync", err)
+		first = cmp.Or(first, failure)
 	}
 	return first
 }

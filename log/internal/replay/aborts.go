@@ -10,34 +10,33 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-// ActiveTxnAppender adapts the producers of a log to [AbortedTxnAppender]: it writes to the transaction index of the active segment.
+// ActiveTxnAppender adapts the producers of a log to [producer.AbortedTxnAppender]: it writes to the transaction index of the active segment.
 type ActiveTxnAppender Producers
 
-// AppendAbortedTxn implements [AbortedTxnAppender].
+// AppendAbortedTxn implements [producer.AbortedTxnAppender].
 func (a *ActiveTxnAppender) AppendAbortedTxn(t index.AbortedTxn) error {
-	l := (*Producers)(a)
-	return txnAppender{l, l.files.Segments().Active()}.AppendAbortedTxn(t)
+	return txnAppender{(*Producers)(a), a.files.Segments().Active()}.AppendAbortedTxn(t)
 }
 
 // txnAppender adds aborted transactions to a segment's transaction index. The index is created with its first entry.
 type txnAppender struct {
-	log     *Producers
+	ps      *Producers
 	segment *segment.Segment
 }
 
-// AppendAbortedTxn implements [AbortedTxnAppender]. When it is called, the abort marker is already in the log, so the index entry must
+// AppendAbortedTxn implements [producer.AbortedTxnAppender]. When it is called, the abort marker is already in the log, so the index entry must
 // not be lost: read_committed consumers would get the aborted records. If the entry cannot be written for lack of disk space, memory or
 // file descriptors, it is kept in memory and written later.
 func (a txnAppender) AppendAbortedTxn(t index.AbortedTxn) error {
 	x := a.segment.TxnIndex.Load()
 	if x == nil {
-		x = index.OpenTxn(a.log.files.FS, a.segment.Path(a.log.files.Dir(), segment.TxnIndexSuffix))
-		defer a.log.files.NameChanges.Add(1) // deferred, so that the change is counted only after x.Append has created the file
+		x = index.OpenTxn(a.ps.files.FS, a.segment.Path(a.ps.files.Dir(), segment.TxnIndexSuffix))
+		defer a.ps.files.NameChanges.Add(1) // deferred, so that the change is counted only after x.Append has created the file
 	}
 	err := x.Append(t)
-	if err != nil && vfs.IsResourceShortage(err) {
+	if vfs.IsResourceShortage(err) {
 		x.AddPending(t)
-		a.log.markPendingTxnsLocked(err)
+		a.ps.markPendingTxnsLocked(err)
 		err = nil
 	}
 	if err == nil {
@@ -55,7 +54,7 @@ type missingTxnAppender struct {
 	last   int64
 }
 
-// AppendAbortedTxn implements [AbortedTxnAppender].
+// AppendAbortedTxn implements [producer.AbortedTxnAppender].
 func (a *missingTxnAppender) AppendAbortedTxn(t index.AbortedTxn) (err error) {
 	x := a.to.segment.TxnIndex.Load()
 	if !a.known {
@@ -72,7 +71,7 @@ func (a *missingTxnAppender) AppendAbortedTxn(t index.AbortedTxn) (err error) {
 		}
 	}
 	// A replay that has passed a hole or compacted batches knows less than the index.
-	isComparable := a.to.log.files.KnownDamage() == nil && t.LastOffset >= a.to.log.files.DenseOffset()
+	isComparable := a.to.ps.files.KnownDamage() == nil && t.LastOffset >= a.to.ps.files.DenseOffset()
 	if t.LastOffset <= a.last && isComparable && !isListed(a.listed, t) {
 		x.MarkCorrupt()
 	}
@@ -90,7 +89,7 @@ func isListed(entries []index.AbortedTxn, t index.AbortedTxn) bool {
 		min(entries[i].LastStableOffset, t.LastOffset+1) <= t.LastStableOffset
 }
 
-// markPendingTxnsLocked notes that a transaction index lacks entries, because of err. They are kept in memory until they can be written.
+// markPendingTxnsLocked records that a transaction index lacks entries, because of err. They are kept in memory until they can be written.
 // The log stays in service, but until then its recovery point does not rise, and no producer snapshot is taken.
 func (ps *Producers) markPendingTxnsLocked(err error) {
 	dir := ps.files.DataDir

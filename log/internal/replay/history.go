@@ -41,7 +41,7 @@ func (p *Limit) maxExpiredProducers() int {
 // producerTime returns the timestamps up to which a producer counts as expired or as idle. They are used for the history, and for a census,
 // which is a count of the producers in all logs.
 //
-// It uses the broker's own clock instead of [log.Manager.ExpiryTime]. With ExpiryTime nothing expires until the brokers have compared their
+// It uses the broker's own clock instead of the expiry time of [datadir.Env]. With that time nothing expires until the brokers have compared their
 // clocks, and they do that only after the logs have been loaded. If this broker's clock is far ahead, all producers look expired, but each
 // log still keeps those that wrote last.
 func (p *Limit) producerTime() producer.Time {
@@ -67,17 +67,17 @@ func (p *Limit) HistoryLimit() producer.HistoryLimit {
 	return limit
 }
 
+// MarkCopiedLocked treats the batches below end as history, and drops the producers that exceed the limits for that.
 func (ps *Producers) MarkCopiedLocked(end int64) {
 	if ps.Live == nil || ps.Live.IsEmpty() {
 		return
 	}
-	m := ps.Limit
-	limit := m.HistoryLimit()
+	limit := ps.Limit.HistoryLimit()
 	// Recent history can contain too many producers for the memory, even if none of them has expired. So if the total is over the limit, we
 	// also drop idle producers. The next census would drop them too, but a fast copy can add hundreds of thousands before that census runs.
-	dropsIdle := m.isOverProducerLimit()
+	dropsIdle := ps.Limit.isOverProducerLimit()
 	if dropsIdle {
-		limit.UntilMs = m.producerTime().IdleMs
+		limit.UntilMs = ps.Limit.producerTime().IdleMs
 	}
 	dropped := ps.Live.PassHistory(min(end, ps.Live.EndOffset()), limit)
 	if dropsIdle {
@@ -86,7 +86,7 @@ func (ps *Producers) MarkCopiedLocked(end int64) {
 }
 
 // countForgottenLocked records that count producers were dropped before their expiry. If the broker is killed before the next snapshot, it
-// loads them again at the start. So this function makes the next snapshot due earlier, by adding to ps.snapshotBytes. The snapshot is due at
+// loads them again at the start. So this function makes the next snapshot due earlier, by adding to SnapshotBytes. The snapshot is due at
 // the latest when the dropped producers amount to about an eighth of the remaining ones.
 func (ps *Producers) countForgottenLocked(count int) {
 	ps.SnapshotBytes += 8 * SnapshotEvery * int64(count) / int64(1+ps.Live.ProducerCount())
@@ -95,7 +95,7 @@ func (ps *Producers) countForgottenLocked(count int) {
 // LoadedHistory enforces Limit.maxExpiredProducers while the broker loads its logs. The periodic census, which does that later, is not
 // running yet.
 type LoadedHistory struct {
-	mu         sync.Mutex // taken before log.Manager.mu and Limit.mu
+	mu         sync.Mutex // taken before the manager's lock and Limit.mu
 	countAfter int        // how many producers were left after DropExpired last dropped some
 }
 

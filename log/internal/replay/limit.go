@@ -35,7 +35,7 @@ import (
 // from replication or from its disk. They could fill the whole limit, and leave no room in any share. Therefore a part of the limit, the
 // reserve, is kept for new producers without transactions.
 //
-// Batches that a log has loaded from its disk, or has copied while catching up, are called history (see producer_history.go). The broker
+// Batches that a log has loaded from its disk, or has copied while catching up, are called history (see history.go). The broker
 // does not know when their producers last wrote. If all these producers counted as active, they could fill the limit after a restart or on
 // a new replica, and new producers would have to wait for producer.RetryWindow. So such a producer counts as idle if the timestamp of its
 // last record is old, unless it is among the latest producers of its log. Followers forget these producers from step 1 on. Leaders forget
@@ -71,7 +71,7 @@ const ProducerRetryWindow = producer.RetryWindow
 var errProducerMustWait = protocol.Errorf(protocol.ErrNotEnoughReplicas, "The broker has no memory for another producer id of this principal.")
 
 // ProducerUsage describes how much of the limit on producers is in use. A producer counts once for each partition that it has written to.
-// The times come from [log.ManagerOptions.Now], and are zero if the event has not happened.
+// The times come from the broker's clock, and are zero if the event has not happened.
 type ProducerUsage struct {
 	Count      int                     // the number of producers at the last census
 	ForgetFrom int                     // the count above which idle producers are forgotten
@@ -263,16 +263,15 @@ func takeProducerCensus(logs []CountedLog, now producer.Time) *producerCensus {
 	c := &producerCensus{now: now, logs: logs, byLog: make([]producer.Census, len(logs)), byOwner: map[producer.Owner]int{}}
 	most := 0
 	for i, each := range logs {
-		l := each.Producers
-		count := 0
-		l.files.Mu.Lock()
-		if l.Live != nil {
-			c.byLog[i], count = l.Live.TakeCensus(now, c.byOwner), l.Live.ProducerCount()
+		ps, count := each.Producers, 0
+		ps.files.Mu.Lock()
+		if ps.Live != nil {
+			c.byLog[i], count = ps.Live.TakeCensus(now, c.byOwner), ps.Live.ProducerCount()
 		}
-		l.files.Mu.Unlock()
+		ps.files.Mu.Unlock()
 		c.count += count
 		if count > most {
-			most, c.largest = count, l.files.Partition
+			most, c.largest = count, ps.files.Partition
 		}
 	}
 	return c
@@ -297,17 +296,17 @@ func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten
 		if counts[i] <= most {
 			continue
 		}
-		l := each.Producers
-		l.files.Mu.Lock()
-		if l.Live != nil && c.mayForget(each, risk) {
-			n := l.Live.ForgetOldest(counts[i]-most, risk, c.now, c.byOwner)
+		ps := each.Producers
+		ps.files.Mu.Lock()
+		if ps.Live != nil && c.mayForget(each, risk) {
+			n := ps.Live.ForgetOldest(counts[i]-most, risk, c.now, c.byOwner)
 			forgotten += n
 			c.byLog[i][risk] -= n
 			if risk != producer.Expired { // the next start drops expired producers anyway
-				l.countForgottenLocked(n)
+				ps.countForgottenLocked(n)
 			}
 		}
-		l.files.Mu.Unlock()
+		ps.files.Mu.Unlock()
 	}
 	c.count -= forgotten
 	return forgotten

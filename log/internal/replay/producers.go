@@ -1,10 +1,14 @@
 package replay
 
 import (
+	"cmp"
+	"errors"
+	"slices"
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // Producers is the producer state of one log. It is derived from the batches, and loaded when it is first needed.
@@ -43,20 +47,18 @@ func (ps *Producers) LastStableOffset() int64 {
 	return highWatermark
 }
 
-// SetHighWatermark sets the high watermark to offset, clamped between the local start offset and the log end offset. It returns the new
-// high watermark.
-func (ps *Producers) SetHighWatermark(offset int64) int64 {
+// SetHighWatermark sets the high watermark to offset, clamped between the local start offset and the log end offset.
+func (ps *Producers) SetHighWatermark(offset int64) {
 	ps.files.Mu.Lock()
 	defer ps.files.Mu.Unlock()
-	return ps.SetHighWatermarkLocked(offset)
+	ps.SetHighWatermarkLocked(offset)
 }
 
-func (ps *Producers) SetHighWatermarkLocked(offset int64) int64 {
-	offset = min(max(offset, ps.files.LocalStartOffset()), ps.files.LogEndOffset())
-	ps.files.StoreHighWatermark(offset)
+// SetHighWatermarkLocked is [Producers.SetHighWatermark] with the log's lock held. The last stable offset follows.
+func (ps *Producers) SetHighWatermarkLocked(offset int64) {
+	ps.files.StoreHighWatermark(min(max(offset, ps.files.LocalStartOffset()), ps.files.LogEndOffset()))
 	ps.files.DataDir.HighWatermarks.MarkStale()
 	ps.UpdateFirstUnstableLocked()
-	return offset
 }
 
 // UpdateFirstUnstableLocked recomputes ps.firstUnstable: the first offset of the oldest transaction that is open, or whose marker is not yet
@@ -70,17 +72,16 @@ func (ps *Producers) UpdateFirstUnstableLocked() {
 		return
 	}
 	ps.Live.OnHighWatermark(ps.files.HighWatermark())
-	first, ok := ps.Live.FirstUnstableOffset()
-	if !ok {
-		first = -1
-	} else {
-		first = max(first, ps.files.LocalStartOffset())
+	first := int64(-1)
+	if offset, ok := ps.Live.FirstUnstableOffset(); ok {
+		first = max(offset, ps.files.LocalStartOffset())
 	}
 	if ps.firstUnstable.Load() != first {
 		ps.firstUnstable.Store(first)
 	}
 }
 
+// NewState returns an empty producer state for the log, which is not the live one.
 func (ps *Producers) NewState() *producer.StateManager {
 	return producer.NewStateManager(ps.files.Partition, ps.files.Dir(), ps.files.FS, ps.Limit.state, ps.files.Logger)
 }
@@ -121,24 +122,115 @@ func (ps *Producers) CommitLocked(producers *producer.StateManager, endOffset in
 	return nil
 }
 
-// ActiveProducers lists the producers that the log remembers.
-func (ps *Producers) ActiveProducers() []producer.Active {
+// Query calls f with the log's lock held and the state loaded, and returns its result. After an error, the result is the zero value.
+func (ps *Producers) Query[T any](f func(*producer.StateManager) T) (result T, _ error) {
 	ps.files.Mu.Lock()
 	defer ps.files.Mu.Unlock()
 	p, err := ps.StateLocked()
 	if err != nil {
-		return nil
+		return result, err
 	}
-	return p.ActiveProducers()
+	return f(p), nil
 }
 
-// LastRecordsOfProducers returns what compaction must keep of each active producer.
-func (ps *Producers) LastRecordsOfProducers() map[int64]producer.LastRecord {
+// ActiveProducers lists the producers that the log remembers.
+func (ps *Producers) ActiveProducers() []producer.Active {
+	active, _ := ps.Query((*producer.StateManager).ActiveProducers)
+	return active
+}
+
+// SnapshotEvery is the number of appended bytes after which a snapshot is written even if no segment is rolled. That bounds the
+// batches that a start after a kill must read again.
+const SnapshotEvery = 32 << 20
+
+// LoadLastSnapshot begins a replay beside the live state, and needs no lock. It returns a new state with the newest readable snapshot whose
+// offset is between lowest and highest, inclusive, and that offset. Without such a snapshot the state is empty, offset is lowest, and
+// isFound is false. Damage in the batches is no error, because these replays are what finds and repairs it.
+func (ps *Producers) LoadLastSnapshot(lowest, highest int64) (p *producer.StateManager, offset int64, isFound bool, _ error) {
+	p = ps.NewState()
+	if err := p.ListSnapshots(); err != nil {
+		return nil, 0, false, err
+	}
+	for _, at := range slices.Backward(p.Snapshots()) {
+		if at < lowest || at > highest || p.LoadSnapshot(at, ps.Limit.HistoryLimit()) != nil {
+			continue
+		}
+		if err := p.CloseVanishedTxns(ps.MayHaveBatchOf); err != nil && !segment.IsCorruptBatch(err) && !errors.Is(err, segment.ErrDamaged) {
+			return nil, 0, false, err
+		}
+		return p, at, true, nil
+	}
+	return p, lowest, false, nil
+}
+
+// SnapshotDue reports whether it is time for [Producers.TakeSnapshot].
+func (ps *Producers) SnapshotDue() bool {
 	ps.files.Mu.Lock()
 	defer ps.files.Mu.Unlock()
-	p, err := ps.StateLocked()
-	if err != nil {
-		return nil
+	return ps.SnapshotBytes >= SnapshotEvery && ps.Live != nil && !ps.Live.IsEmpty()
+}
+
+// TakeSnapshot writes a producer snapshot at the log end offset. Like the appends that it describes, the snapshot is
+// synced by the next flush. The snapshot before it is kept, in case a power cut damages the new one.
+func (ps *Producers) TakeSnapshot() {
+	ps.files.Mu.Lock()
+	if ps.Live == nil || ps.files.Err() != nil {
+		ps.files.Mu.Unlock()
+		return
 	}
-	return p.LastRecords()
+	ps.SnapshotBytes = 0
+	err := ps.FlushPendingTxnsLocked()
+	if err == nil {
+		err = ps.Live.TakeSnapshot()
+	}
+	if err == nil {
+		err = PruneMidSegmentSnapshots(ps.Live, ps.files.Segments())
+	}
+	ps.files.Mu.Unlock()
+	_ = ps.files.Fail("take a producer snapshot", err)
+}
+
+// TakeSnapshotLocked writes a producer snapshot that is not essential for recovery. If disk space or descriptors are
+// lacking, it skips the snapshot and returns no error.
+func (ps *Producers) TakeSnapshotLocked(p *producer.StateManager) error {
+	if err := ps.FlushPendingTxnsLocked(); err != nil {
+		if vfs.IsResourceShortage(err) {
+			return nil
+		}
+		return err
+	}
+	err := p.TakeSnapshot()
+	if vfs.IsResourceShortage(err) {
+		return p.RemoveSnapshot(p.EndOffset())
+	}
+	return err
+}
+
+// RebuildSnapshotLocked writes the producer snapshot at offset, from an earlier one and the batches between the two. The
+// write is atomic, because offset may lie below the recovery point, where no flush and no start would complete it.
+func (ps *Producers) RebuildSnapshotLocked(producers *producer.StateManager, offset int64) error {
+	past := ps.NewState()
+	past.SetSnapshots(slices.DeleteFunc(producers.Snapshots(), func(at int64) bool { return at >= offset }))
+	reloadErr := ps.ReloadLocked(past, offset)
+	flushErr := ps.FlushPendingTxnsLocked()
+	if err := cmp.Or(reloadErr, flushErr); err != nil {
+		return err
+	}
+	return producers.RewriteSnapshot(past)
+}
+
+// PruneMidSegmentSnapshots removes the snapshots that are not at the base offset of a segment, except for the two newest of them.
+func PruneMidSegmentSnapshots(p *producer.StateManager, segments segment.List) error {
+	mid := slices.DeleteFunc(p.Snapshots(), segments.HasBase)
+	old := mid[:max(0, len(mid)-2)]
+	return p.RemoveSnapshots(func(offset int64) bool { return slices.Contains(old, offset) })
+}
+
+// RemoveStraySnapshots deletes the snapshots that are not at a segment's base offset. It keeps the newest of them if it
+// lies in the last segment, because a clean shutdown writes its snapshot there.
+func RemoveStraySnapshots(m *producer.StateManager, segments segment.List) error {
+	newest, _ := m.LatestSnapshot()
+	return m.RemoveSnapshots(func(offset int64) bool {
+		return !segments.HasBase(offset) && (offset != newest || offset < segments.Active().BaseOffset)
+	})
 }

@@ -2,6 +2,8 @@ package replica
 
 import (
 	"errors"
+	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,7 +32,7 @@ type abortedTxns struct {
 // collect searches the transaction indexes of segments for aborted transactions that overlap the offsets [first, end). A
 // transaction is listed in the segment of its abort marker, so the search can continue in segments after end.
 //
-// It rebuilds a damaged index, so the caller must not hold l.mu. It knows nothing of undecided transactions, see [Log.AbortedTxnsIn].
+// It rebuilds a damaged index, so the caller must not hold the log's lock. It knows nothing of undecided transactions, see [Log.AbortedTxnsIn].
 func (a *abortedTxns) collect(segments segment.List, first, end int64) ([]index.AbortedTxn, error) {
 	l := a.log
 	var txns []index.AbortedTxn
@@ -66,8 +68,8 @@ func (a *abortedTxns) collect(segments segment.List, first, end int64) ([]index.
 	return txns, nil
 }
 
-// rebuildTxnIndex replaces x, the transaction index of s, which has failed its check. The caller must not hold l.mu. The result is nil
-// if the caller should read the segment's index again.
+// rebuildTxnIndex replaces x, the transaction index of s, which has failed its check. The caller must not hold the log's lock. The result is nil
+// If the caller should read the segment's index again.
 func (a *abortedTxns) rebuildTxnIndex(s *segment.Segment, x *index.Txn) error {
 	l := a.log
 	a.replayMu.Lock()
@@ -92,10 +94,11 @@ func (a *abortedTxns) rebuildTxnIndex(s *segment.Segment, x *index.Txn) error {
 	l.files.Mu.Lock()
 	defer l.files.Mu.Unlock()
 	hasGrown := s == l.files.Segments().Active() && s.Size.Load() > 0
-	if l.Err() != nil || l.files.IsSegmentGone(s) || s.TxnIndex.Load() != x || hasGrown || l.files.Truncations.Load() != truncations || l.files.KnownDamage() != damage {
+	hasChanged := hasGrown || l.files.Truncations.Load() != truncations || l.files.KnownDamage() != damage
+	if l.Err() != nil || l.files.IsSegmentGone(s) || s.TxnIndex.Load() != x || hasChanged {
 		return segment.ErrGone
 	}
-	// An entry that has outlasted its marker is lost now, and decides its transaction no longer.
+	// If the old index had an entry whose marker is damaged, the new one lacks it. So that transaction may be undecided now.
 	a.undecided.Store(nil)
 	a.rebuilds.Add(1)
 	return l.files.ReplaceTxnIndexLocked(s, slices.DeleteFunc(replayed.aborted, func(t index.AbortedTxn) bool { return t.LastOffset < s.BaseOffset }))
@@ -128,8 +131,8 @@ func (a *abortedTxns) beginTxnIndexRebuild(s *segment.Segment, x *index.Txn) (en
 			return -1, 0, err
 		}
 	}
-	if segments := l.files.Segments(); s != segments.Active() {
-		end = segments[segments.Floor(s.BaseOffset)+1].BaseOffset
+	if s != l.files.Segments().Active() {
+		_, end = l.SegmentAround(s.BaseOffset)
 	}
 	return end, l.files.Truncations.Load(), nil
 }
@@ -138,17 +141,16 @@ func (a *abortedTxns) beginTxnIndexRebuild(s *segment.Segment, x *index.Txn) (en
 // without those batches lacks their aborts, so it is marked for another rebuild. The lock waits for a rebuild that is running, which would
 // otherwise replace the marked index with another incomplete one.
 func (a *abortedTxns) clearIntact(intact segment.OffsetRange) error {
-	l := a.log
 	a.replayMu.Lock()
 	defer a.replayMu.Unlock()
-	for _, d := range l.Damage() {
+	for _, d := range a.log.Damage() {
 		if d.MayLackAborts && max(d.From, intact.From) < min(d.To, intact.To) {
 			if err := a.expireTxnIndexes(d); err != nil {
 				return err
 			}
 		}
 	}
-	return l.files.ClearDamage(intact.From, intact.To)
+	return a.log.files.ClearDamage(intact.From, intact.To)
 }
 
 // expireTxnIndexes marks the indexes that may have been rebuilt without the batches of d. Up to the next snapshot, that of a later segment
@@ -161,8 +163,7 @@ func (a *abortedTxns) expireTxnIndexes(d segment.Damage) error {
 		l.files.Mu.Unlock()
 		return err
 	}
-	segments := l.files.Segments()
-	for _, s := range segments[max(0, segments.Floor(d.From)):] {
+	for _, s := range l.files.Segments().From(d.From) {
 		if s.BaseOffset < d.To {
 			s.TxnIndex.CompareAndSwap(nil, index.OpenTxn(l.files.FS, s.Path(l.Dir(), segment.TxnIndexSuffix)))
 		} else if slices.Contains(live.Snapshots(), s.BaseOffset) {
@@ -176,20 +177,17 @@ func (a *abortedTxns) expireTxnIndexes(d segment.Damage) error {
 	return l.files.DataDir.RecoveryPoints.Store()
 }
 
-// abortCollector is an [AbortedTxnAppender] that only remembers.
-type abortCollector []index.AbortedTxn
-
-// AppendAbortedTxn implements [AbortedTxnAppender].
-func (c *abortCollector) AppendAbortedTxn(t index.AbortedTxn) error {
-	*c = append(*c, t)
-	return nil
-}
-
 // txnReplay is the result of [abortedTxns.replayTxns].
 type txnReplay struct {
 	from    int64                  // the offset at which it has begun
 	state   *producer.StateManager // at its end
-	aborted abortCollector
+	aborted []index.AbortedTxn
+}
+
+// AppendAbortedTxn implements [producer.AbortedTxnAppender], and writes no file.
+func (r *txnReplay) AppendAbortedTxn(t index.AbortedTxn) error {
+	r.aborted = append(r.aborted, t)
+	return nil
 }
 
 // replayTxns follows the transactions from the last snapshot at or below the offset from, up to the offset end. It verifies the batches,
@@ -216,7 +214,7 @@ func (a *abortedTxns) replayTxns(from, end int64) (*txnReplay, error) {
 		if _, _, err := state.Prepare(producer.OriginReplication, &h, batch); err != nil {
 			return err
 		}
-		err = state.Commit(h.NextOffset(), &replay.aborted)
+		err = state.Commit(h.NextOffset(), replay)
 		state.OnHighWatermark(h.NextOffset())
 		return err
 	}
@@ -231,4 +229,106 @@ func (a *abortedTxns) replayTxns(from, end int64) (*txnReplay, error) {
 		}
 	}
 	return replay, nil
+}
+
+// undecidedTxns has the transactions whose outcome one list of damage hides.
+//
+// A transaction counts as committed if the transaction indexes do not list it. That is wrong if its abort marker is in damaged offsets
+// and the index entry is gone too. If its commit marker is there, a rebuilt index can join it with the producer's next, aborted
+// transaction. So a transaction that is open where such damage begins is undecided. Readers of committed records wait before its first
+// record as they wait at the damage, until a repair or [Log.AcceptLoss] has put a marker there.
+type undecidedTxns struct {
+	list *segment.DamageList
+	// from has the first offset of the oldest undecided transaction for each of list.Damaged, or the offset of that damage.
+	from []int64
+}
+
+// firstUndecided returns the first offset from offset on that may belong to an undecided transaction, and the error for a reader that
+// has reached it. Without one, the result is the largest int64. list may be nil.
+func (a *abortedTxns) firstUndecided(list *segment.DamageList, offset int64) (first int64, damage *segment.DamageError, _ error) {
+	first = math.MaxInt64
+	if list == nil || !slices.ContainsFunc(list.Damaged, func(d segment.Damage) bool { return d.From > offset && d.HidesAborts() }) {
+		return first, nil, nil
+	}
+	undecided, err := a.findUndecidedTxns(list)
+	if err != nil {
+		return 0, nil, err
+	}
+	for i, from := range undecided.from {
+		if from = max(from, offset); from < min(list.Damaged[i].From, first) {
+			first, damage = from, list.ErrorFor(i)
+		}
+	}
+	return first, damage, nil
+}
+
+// findUndecidedTxns reads up to one segment for each damaged range. The result is kept until the list changes.
+func (a *abortedTxns) findUndecidedTxns(list *segment.DamageList) (*undecidedTxns, error) {
+	if known := a.undecided.Load(); known != nil && known.list == list {
+		return known, nil
+	}
+	// If an abort marker is damaged but its index entry survives, we still know that the transaction was aborted. The search may rebuild
+	// an index, which takes replayMu, so it comes before that lock.
+	listed := make([][]index.AbortedTxn, len(list.Damaged))
+	for i, d := range list.Damaged {
+		var err error
+		if listed[i], err = a.collect(a.log.files.Segments().From(d.From), d.From, d.From); err != nil {
+			return nil, err
+		}
+	}
+	a.replayMu.Lock()
+	defer a.replayMu.Unlock()
+	if known := a.undecided.Load(); known != nil && known.list == list {
+		return known, nil
+	}
+	found := &undecidedTxns{list: list, from: make([]int64, len(list.Damaged))}
+	for i, d := range list.Damaged {
+		found.from[i] = d.From
+		if !d.HidesAborts() {
+			continue
+		}
+		replayed, err := a.replayTxns(d.From, d.From)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range replayed.state.ActiveProducers() {
+			isAborted := slices.ContainsFunc(listed[i], func(t index.AbortedTxn) bool { return t.ProducerID == p.ProducerID && t.LastOffset < d.To })
+			if p.TxnStartOffset >= 0 && !isAborted {
+				found.from[i] = min(found.from[i], p.TxnStartOffset)
+			}
+		}
+	}
+	a.undecided.Store(found)
+	return found, nil
+}
+
+// AbortedTxnsIn returns the aborted transactions that overlap the offset range [from, to). If the range has records of an undecided
+// transaction, the error is a [segment.DamageError].
+func (l *Log) AbortedTxnsIn(from, to int64) ([]index.AbortedTxn, error) {
+	for {
+		seen, list, rebuilds := l.files.CaptureReaderView(), l.files.KnownDamage(), l.aborts.rebuilds.Load()
+		first, damage, err := l.aborts.firstUndecided(list, from)
+		if err == nil && first < to {
+			return nil, damage
+		}
+		var txns []index.AbortedTxn
+		if err == nil {
+			txns, err = l.aborts.collect(seen.Segments.From(from), from, to)
+		}
+		if err == nil && (l.files.KnownDamage() != list || l.aborts.rebuilds.Load() != rebuilds) {
+			continue
+		}
+		if err == nil || !l.changedSince(seen, err) {
+			return txns, err
+		}
+	}
+}
+
+// AbortedTxns returns the aborted transactions that overlap the offset range [first, end). end must not be above the last stable offset.
+func (l *Log) AbortedTxns(first, end int64) ([]index.AbortedTxn, error) {
+	txns, err := l.AbortedTxnsIn(first, end)
+	if l.files.Segments().Floor(first) < 0 { // checked last, because retention can remove a segment at any time
+		return nil, fmt.Errorf("%w: offset %d of %v", protocol.ErrOffsetOutOfRange, first, l.files.Partition)
+	}
+	return txns, err
 }

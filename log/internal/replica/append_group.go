@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"fmt"
 	"sync"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
@@ -68,7 +70,7 @@ func (l *Log) validateAppendGroup(v *protocol.Validator, group []GroupAppend, cf
 
 // appendValidated takes the log's lock, appends the elements of group that have passed validation, and sets their Info and Err.
 func (l *Log) appendValidated(group []GroupAppend, cfg *segment.Config, nowMs int64) {
-	// if the disk seems to hang, an append may block in a system call that cannot be interrupted. Only a few appends per data
+	// If the disk seems to hang, an append may block in a system call that cannot be interrupted. Only a few appends per data
 	// directory may take that risk. The others fail at once, so that their clients can look for another leader.
 	if probe := &l.files.DataDir.Probe; probe.IsOverdue.Load() {
 		defer probe.Appends.Add(-1)
@@ -200,25 +202,25 @@ func (w *groupWriter) append(a *GroupAppend) error {
 		MaxTimestamp: r.MaxTimestamp, RecordCount: int(r.RecordCount), Size: len(r.Batches), LeaderEpoch: a.Options.LeaderEpoch,
 	}
 	if w.gathered == 0 && w.segment.Size.Load() == 0 {
-		a.Info.Overhead = newSegmentFootprint(producers)
+		a.Info.Overhead = segment.SegmentOverhead + producers.ProducerCount()*producer.SnapshotEntrySize // the segment has a snapshot too
 	}
 	// Check the producer's epoch and sequence. Prepare only collects the changes to the producer state, so from here on each path
 	// must commit or discard them. After an error or a duplicate, Prepare has discarded them itself.
 	producers.SetMirrored(a.Options.Mirrored)
 	duplicate, isDuplicate, err := producers.Prepare(a.Options.Origin, &r.Header, r.Batches)
 	if isDuplicate {
-		a.Info.setDuplicate(duplicate)
+		a.Info.Duplicate, a.Info.Size, a.Info.RecordCount = true, 0, 0
+		a.Info.FirstOffset, a.Info.LastOffset, a.Info.LogAppendTime = duplicate.FirstOffset, duplicate.LastOffset, duplicate.Timestamp
 		return nil
 	}
-	if err := l.producers.CheckNoRetryOfDamage(&r.Header, a.Options.Origin, err); err != nil {
-		producers.Discard()
-		return err
+	err = l.producers.CheckNoRetryOfDamage(&r.Header, a.Options.Origin, err)
+	if err == nil {
+		err = l.checkTransactionLocked(producers, &r.Header, &a.Options)
 	}
-	if err := l.checkTransactionLocked(producers, &r.Header, &a.Options); err != nil {
-		producers.Discard()
-		return err
+	if err == nil {
+		err = l.checkFirstBatchLocked(producers, &r.Header, &a.Options)
 	}
-	if err := l.checkFirstBatchLocked(producers, &r.Header, &a.Options); err != nil {
+	if err != nil {
 		producers.Discard()
 		return err
 	}
@@ -312,14 +314,67 @@ func (w *groupWriter) write() error {
 	return w.writeErr
 }
 
-// setDuplicate makes i describe a retry of a batch that is already in the log. The client gets the original batch's offsets.
-func (i *AppendInfo) setDuplicate(d producer.DuplicateBatch) {
-	i.Duplicate, i.Size, i.RecordCount = true, 0, 0
-	i.FirstOffset, i.LastOffset, i.LogAppendTime = d.FirstOffset, d.LastOffset, d.Timestamp
+const (
+	// If a disk hangs, an append blocks in a system call or on the log's mutex, and neither wait can be interrupted. These two limits keep
+	// the number of such appends small. They reject nothing if the disk is only busy, because appends then still go into the page cache at
+	// once.
+	//
+	// MaxBlockedPerLog is how many appends may wait on the mutex of one log. Further appends wait in awaitTurnToBlock, which can give up.
+	MaxBlockedPerLog = 4
+	// MaxBlockedPerDir is how many new appends may run in a data directory while its probe is overdue, that is, has been running for longer
+	// than log.ManagerOptions.Overdue.
+	MaxBlockedPerDir = 16
+	// overdueCheckInterval is how often an append that waits in awaitTurnToBlock checks whether the disk hangs.
+	overdueCheckInterval = 250 * time.Millisecond
+)
+
+// ErrStalled says that records were not appended because the disk hangs. A client gets KAFKA_STORAGE_ERROR, and then looks up the
+// partition's leader again.
+var ErrStalled = fmt.Errorf("%w: the disk does not finish its writes", protocol.ErrKafkaStorageError)
+
+// lockForAppend takes the log's lock and returns true. It returns false without the lock if MaxBlockedPerLog appends are already waiting for
+// it and the disk seems to hang.
+func (l *Log) lockForAppend() bool {
+	if l.files.Mu.TryLock() {
+		return true
+	}
+	// A wait for a mutex cannot be given up, so an append needs a place in l.appenders before it may wait.
+	select {
+	case l.appenders <- struct{}{}:
+	default:
+		if !l.awaitTurnToBlock() {
+			return false
+		}
+	}
+	l.files.Mu.Lock()
+	<-l.appenders
+	return true
 }
 
-// newSegmentFootprint returns how much [Log.Footprint] grows when a segment gets its first batch, not counting that batch: the
-// segment's overhead and its producer snapshot.
-func newSegmentFootprint(producers *producer.StateManager) int {
-	return segment.SegmentOverhead + producers.ProducerCount()*producer.SnapshotEntrySize
+// awaitTurnToBlock waits for a place in Log.appenders and returns true. It gives up and returns false if the probe of the data
+// directory is overdue.
+func (l *Log) awaitTurnToBlock() bool {
+	ticker := time.NewTicker(overdueCheckInterval)
+	defer ticker.Stop()
+	for !l.files.DataDir.Probe.IsOverdue.Load() {
+		select {
+		case l.appenders <- struct{}{}:
+			return true
+		case <-ticker.C:
+		}
+	}
+	return false
+}
+
+// rejectAsStalled fails with [ErrStalled] all appends of a group that have passed validation.
+func (l *Log) rejectAsStalled(group []GroupAppend) {
+	for i := range group {
+		a := &group[i]
+		if a.appending {
+			a.Err, a.Info = ErrStalled, l.emptyAppendInfo()
+		}
+		if a.Err != nil && a.Options.Origin == producer.OriginClient { // the producer's next batch must not overtake this one
+			l.node.RecordRejected(l.files.Partition, l.TopicID(), a.Records, a.Err)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -88,10 +89,7 @@ func (a *arrivals) addMarkLocked(m arrivalMark) {
 
 // countBelowLocked returns the number of marks with a lower offset.
 func (a *arrivals) countBelowLocked(offset int64) int {
-	n := len(a.marks)
-	for n > 0 && a.marks[n-1].offset >= offset {
-		n--
-	}
+	n, _ := slices.BinarySearchFunc(a.marks, offset, func(m arrivalMark, offset int64) int { return cmp.Compare(m.offset, offset) })
 	return n
 }
 

@@ -2,6 +2,19 @@ package replica
 
 import "fmt"
 
+// IsFuture reports whether the log is a copy that is being made in another data directory, and will replace the
+// current log.
+func (l *Log) IsFuture() bool { return l.files.IsFuture() }
+
+// BeginCopy makes a new future log a copy of the current log that has no batch yet.
+func BeginCopy(l, current *Log) error {
+	l.comparedAt.Store(current.Truncations())
+	if start := current.LocalStartOffset(); start > 0 {
+		return l.RestartCopyOf(current, start)
+	}
+	return nil
+}
+
 // RestartCopyOf empties the future log l, so that copying begins again at the offset start. current is the log that is being copied.
 //
 // In a tiered topic, the records below start are in the object store, and are not copied. So l cannot learn their producers from the
@@ -110,16 +123,7 @@ func PrepareSwap(l, current *Log) error {
 	return l.files.DataDir.StoreCheckpoints()
 }
 
-// BeginCopy makes a new future log a copy of the current log that has no batch yet.
-func BeginCopy(l, current *Log) error {
-	l.comparedAt.Store(current.Truncations())
-	if start := current.LocalStartOffset(); start > 0 {
-		return l.RestartCopyOf(current, start)
-	}
-	return nil
-}
-
-// TakeOver gives a future log the high watermark, the settings and the role of the log that it replaces.
+// TakeOver gives the future log l the high watermark, the settings and the role of the log that it replaces.
 func TakeOver(l, from *Log) {
 	l.producers.SetHighWatermark(from.HighWatermark())
 	l.SetConfig(from.Config()) // it may have been changed since the move began

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"os"
 
@@ -10,17 +11,52 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// ReadLocal returns whole batches, starting with the one that contains offset. It returns at most about MaxBytes, and stops at
-// the limit that UpTo selects. If the first batch is larger than MaxBytes, it returns all of it when MinOneBatch is set,
-// and otherwise only its first MaxBytes bytes, which is what old consumers expect. Aborted transactions are looked up only
-// for segment.UpToLastStable.
+// FetchData is the result of a read, such as [Log.ReadLocal]. The receiver must release Region.
+type FetchData struct {
+	Region              segment.Region
+	FirstOffset         int64 // the offset asked for
+	NextOffset          int64 // one past the last record in the region; FirstOffset if the region is empty
+	LogStartOffset      int64 // the local start offset, except from [Log.ReadForClient]
+	HighWatermark       int64
+	LastStableOffset    int64
+	FirstBatchTooBig    bool // the first batch exceeds maxBytes, so the region holds only a part of it
+	IsRemote            bool // the region holds a block from the object store in memory, see [segment.Region.InMemory]
+	AbortedTransactions []AbortedTransaction
+}
+
+// AbortedTransaction makes a read_committed consumer skip a producer's records from FirstOffset up to that producer's
+// next abort marker.
+type AbortedTransaction struct {
+	ProducerID  int64
+	FirstOffset int64
+}
+
+// OffsetOutOfRangeError says that the requested offset is outside the log. It unwraps to OFFSET_OUT_OF_RANGE.
+type OffsetOutOfRangeError struct {
+	Partition protocol.TopicPartition
+	Asked     int64
+	LogStart  int64 // the lowest valid offset
+	End       int64 // the highest valid offset
+}
+
+func (e *OffsetOutOfRangeError) Error() string {
+	return fmt.Sprintf("%v: offset %d is not within %d and %d", e.Partition, e.Asked, e.LogStart, e.End)
+}
+
+// Unwrap returns OFFSET_OUT_OF_RANGE.
+func (e *OffsetOutOfRangeError) Unwrap() error { return protocol.ErrOffsetOutOfRange }
+
+// ReadLocal returns whole batches, starting with the one that contains offset. It returns at most about maxBytes, and stops at
+// the limit that upTo selects. If the first batch is larger than maxBytes, it returns all of it when minOneBatch is set,
+// and otherwise only its first maxBytes bytes, which is what old consumers expect. Aborted transactions are looked up only
+// for [segment.UpToLastStable].
 //
 // If offset is between the limit and the log end offset, inclusive, the returned region is empty. If offset is above the
 // log end offset or below [Log.LocalStartOffset], the error is an [OffsetOutOfRangeError]. [Log.ReadForClient] also reads
 // the object store.
 //
-// The batches are verified, unless they are trusted (see trust.go). The region ends before any damage, and a read that begins at
-// damage fails with a [segment.DamageError].
+// The batches are verified, unless they are trusted (see trust.go in package segment). The region ends before any damage, and a read that
+// begins at damage fails with a [segment.DamageError].
 func (l *Log) ReadLocal(offset int64, maxBytes int, upTo segment.UpTo, minOneBatch bool) (FetchData, error) {
 	return l.readLocal(segment.ReadRequest{Offset: offset, MaxBytes: int64(maxBytes), UpTo: upTo, MinOneBatch: minOneBatch})
 }
@@ -31,12 +67,9 @@ func (l *Log) ReadVerified(offset int64, maxBytes int, upTo segment.UpTo) (Fetch
 	return l.readLocal(segment.ReadRequest{Offset: offset, MaxBytes: int64(maxBytes), UpTo: upTo, MinOneBatch: true, TrustsNothing: true})
 }
 
-// readLocal implements [Log.ReadLocal]. A read takes no lock, so retention, compaction or a truncation can change the files while
-// it runs. readLocal repeats a read that such a change may have disturbed.
 func (l *Log) readLocal(q segment.ReadRequest) (FetchData, error) {
 	q.MaxBytes = max(q.MaxBytes, 0)
-	for {
-		seen := l.files.CaptureReaderView()
+	data, err := l.retryRead(func(seen segment.ReaderView) (FetchData, error) {
 		data, err := l.read(q)
 		if q.UpTo == segment.UpToLastStable && err == nil && (seen.Truncating || l.files.Truncations.Load() != seen.Truncations) {
 			// A truncation ran during the read, so retry. It may have removed an abort marker and its index entry after the
@@ -44,25 +77,31 @@ func (l *Log) readLocal(q segment.ReadRequest) (FetchData, error) {
 			data.Region.Release()
 			err = segment.ErrGone
 		}
-		if err == nil {
-			return data, nil
+		return data, err
+	})
+	return data, l.files.Fail("read", err)
+}
+
+// retryRead repeats a read for as long as it fails because the log has changed under it. Readers take no lock, so retention, compaction or
+// a truncation can remove the files that they are reading. The function read gets the view that was taken before it began.
+func (l *Log) retryRead[T any](read func(seen segment.ReaderView) (T, error)) (T, error) {
+	for {
+		seen := l.files.CaptureReaderView()
+		result, err := read(seen)
+		if err == nil || !l.changedSince(seen, err) {
+			return result, err
 		}
-		if l.changedSince(seen, err) {
-			continue
-		}
-		return data, l.files.Fail("read", err)
 	}
 }
 
 // changedSince reports whether err may have been caused by a change to the log since v was taken: a segment was deleted
 // before its file was opened, or batches were truncated while they were being read. If so, the reader should retry.
 func (l *Log) changedSince(v segment.ReaderView, err error) bool {
-	var outOfRange *OffsetOutOfRangeError
-	if errors.As(err, &outOfRange) {
+	if _, isOutOfRange := errors.AsType[*OffsetOutOfRangeError](err); isOutOfRange {
 		return false
 	}
 	if errors.Is(err, segment.ErrGone) || v.Truncating {
-		// The goroutine that removes segments or truncates their files holds mu until it is done. Wait for that.
+		// The goroutine that removes segments or truncates their files holds the lock until it is done. Wait for that.
 		l.files.Mu.Lock()
 		defer l.files.Mu.Unlock()
 		return l.Err() == nil
@@ -96,7 +135,7 @@ func (l *Log) read(q segment.ReadRequest) (FetchData, error) {
 	if q.MaxBytes == 0 && !q.MinOneBatch {
 		return data, nil
 	}
-	// Read up to the next range that is damaged or given up. If there is no batch before it, fail or go on behind it.
+	// Read up to the next hole. If there is no batch before it, fail or go on behind it.
 	for list := l.files.KnownDamage(); q.Offset < limit; {
 		barrier, damage := list.FirstFrom(q.Offset)
 		rebuilds := l.aborts.rebuilds.Load()
@@ -117,8 +156,8 @@ func (l *Log) read(q segment.ReadRequest) (FetchData, error) {
 			return data, err
 		case r.Region.Size() > 0:
 			if upTo == segment.UpToLastStable {
-				// A transaction whose abort marker was given up must not be listed behind that marker. The consumer would never see the
-				// marker, and would skip the producer's later records too. So the search begins at q.offset.
+				// A transaction whose abort marker is in an accepted loss must not be listed behind that marker. The consumer would never see the
+				// marker, and would skip the producer's later records too. So the search begins at q.Offset.
 				data.AbortedTransactions, err = l.abortedBetween(segments, i, q.Offset, r.NextOffset)
 				if err == nil && (l.files.KnownDamage() != list || l.aborts.rebuilds.Load() != rebuilds) {
 					err = segment.ErrGone // an index may have been rebuilt without batches that the old list has as intact
@@ -154,22 +193,17 @@ func (l *Log) abortedBetween(segments segment.List, place int, first, end int64)
 	return aborted, nil
 }
 
-// BytesFrom returns the total number of bytes that can be read between offset and the limit that UpTo selects. Callers use it to decide
+// BytesFrom returns the total number of bytes that can be read between offset and the limit that upTo selects. Callers use it to decide
 // whether a waiting fetch can be completed. It does no I/O while offset is at the limit.
 //
 // It returns [EnoughBytes] if waiting would be useless, which happens in two cases. The first is that a read would fail. The second is that
 // offset is in an earlier segment than the limit: a read stops at the end of its segment, so new records would not make it larger.
 func (l *Log) BytesFrom(offset int64, upTo segment.UpTo) int64 {
-	for {
-		seen := l.files.CaptureReaderView()
-		n, err := l.bytesFrom(offset, upTo)
-		if err == nil {
-			return n
-		}
-		if !l.changedSince(seen, err) {
-			return EnoughBytes
-		}
+	n, err := l.retryRead(func(segment.ReaderView) (int64, error) { return l.bytesFrom(offset, upTo) })
+	if err != nil {
+		return EnoughBytes
 	}
+	return n
 }
 
 // EnoughBytes is returned by [Log.BytesFrom] if a fetch has nothing to wait for.
@@ -177,13 +211,7 @@ const EnoughBytes = math.MaxInt64
 
 func (l *Log) bytesFrom(offset int64, upTo segment.UpTo) (int64, error) {
 	segments, end, activeSize := l.files.SegmentsAndEnd()
-	limit := end
-	switch upTo {
-	case segment.UpToHighWatermark:
-		limit = min(l.HighWatermark(), end)
-	case segment.UpToLastStable:
-		limit = min(l.LastStableOffset(), end)
-	}
+	limit := min(l.limitFor(upTo, end), end)
 	offset = l.files.KnownDamage().PassAccepted(offset)
 	if offset >= limit {
 		return 0, nil
@@ -220,6 +248,18 @@ func (l *Log) bytesFrom(offset int64, upTo segment.UpTo) (int64, error) {
 		n += size
 	}
 	return n, nil
+}
+
+// limitFor returns the offset that upTo selects. end is the log end offset that the caller has seen. The other two offsets may have passed it
+// since then.
+func (l *Log) limitFor(upTo segment.UpTo, end int64) int64 {
+	switch upTo {
+	case segment.UpToHighWatermark:
+		return l.HighWatermark()
+	case segment.UpToLastStable:
+		return l.LastStableOffset()
+	}
+	return end
 }
 
 // SeparateEmptyBatches shortens the result of a read. If the region begins with empty batches, only the last of these remains, and

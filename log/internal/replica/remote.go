@@ -8,7 +8,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
-	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/repair"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -16,7 +15,7 @@ import (
 
 // A tiered partition (KIP-405) keeps its older records in an object store, as remote segments. Its log on the disk has only the newer
 // records, from [Log.LocalStartOffset] on. Replication covers only these local records. Clients see the remote segments and the local log
-// as one log, through the methods in this file. In the other files of this package, "log start offset" usually means the local start
+// as one log, through the methods in this file and [Log.OffsetForClient]. In the other files of this package, "log start offset" usually means the local start
 // offset.
 
 // Remote is the object store as the logs see it. Apart from ReadCopy, no method blocks, and all may be called with a log's lock held.
@@ -35,15 +34,6 @@ type Remote interface {
 	Block(l *Log, offset, minTimestamp int64, reader string) (*RemoteBlock, error)
 	// ReadCopy is [Log.ReadRemoteCopy].
 	ReadCopy(ctx context.Context, l *Log, wanted segment.OffsetRange) (repair.Copy, error)
-}
-
-// ReadRemoteCopy downloads a part of the wanted offsets for a repair of this log, from its remote segments or its backup. Offsets that the
-// object store has lost are left out, as a replica leaves out its damage. After an error, the store may still have them.
-func (l *Log) ReadRemoteCopy(ctx context.Context, wanted segment.OffsetRange) (repair.Copy, error) {
-	if r := l.node.Remote.Load(); r != nil {
-		return (*r).ReadCopy(ctx, l, wanted)
-	}
-	return repair.Copy{}, nil
 }
 
 // AnyTimestamp is the minTimestamp that a consumer's fetch passes to [Remote.Block]. It matches every block. It also shows that the reader
@@ -108,7 +98,7 @@ func AwaitPending(ctx context.Context, err error) bool {
 	}
 }
 
-// WakeReaders wakes the fetches that wait for this log, by calling the function that was passed to [log.Manager.OnRetention]. It is called if
+// WakeReaders wakes the fetches that wait for this log, by calling [Shared].OnRetention. It is called if
 // their result may have changed without an append, for example because the start offset has risen.
 func (l *Log) WakeReaders() {
 	if notify := l.node.OnRetention.Load(); notify != nil {
@@ -188,7 +178,8 @@ func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (Fet
 	// A follower rejects a bad batch, but cannot tell its leader. If the leader trusted the batch, it would send it again and again until
 	// that trust ends. So it verifies all that a follower gets while it catches up. In-sync followers read above the high watermark.
 	isCatchingUp := offset < l.HighWatermark()
-	data, err := l.readLocal(segment.ReadRequest{Offset: offset, MaxBytes: int64(maxBytes), UpTo: segment.UpToLogEnd, MinOneBatch: minOneBatch, TrustsNothing: isCatchingUp})
+	q := segment.ReadRequest{Offset: offset, MaxBytes: int64(maxBytes), UpTo: segment.UpToLogEnd, MinOneBatch: minOneBatch, TrustsNothing: isCatchingUp}
+	data, err := l.readLocal(q)
 	if err != nil && offset < data.LogStartOffset && offset >= l.LogStartOffset() {
 		err = protocol.ErrOffsetMovedToTieredStorage
 	}
@@ -199,8 +190,8 @@ func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (Fet
 // the records have not been downloaded yet, the error is a [PendingError]. The result then has no records, but its high watermark and other
 // offsets are valid. reader is the principal for which the memory of a download is counted.
 //
-// MaxBytes limits the size of the decrypted batches, as [segment.Region.AppendOpened] returns them. So the region of an encrypted topic
-// can be larger than MaxBytes.
+// maxBytes limits the size of the decrypted batches, as [segment.Region.AppendOpened] returns them. So the region of an encrypted topic
+// can be larger than maxBytes.
 func (l *Log) ReadForClient(offset int64, maxBytes int, upTo segment.UpTo, minOneBatch bool, reader string) (FetchData, error) {
 	data, err := l.readLocal(segment.ReadRequest{Offset: offset, MaxBytes: int64(maxBytes), Sizes: segment.OpenedSizes, UpTo: upTo, MinOneBatch: minOneBatch})
 	localStart := data.LogStartOffset
@@ -272,7 +263,7 @@ func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upT
 	}
 	data.Region, data.IsRemote = o.Region(from, to-from), true
 	// If records were lost and an operator has accepted that, the batches can begin above the requested offset. An aborted transaction
-	// whose marker lies in that gap must not be listed. The consumer would never see the marker, so it would skip the producer's later
+	// whose marker lies in that hole must not be listed. The consumer would never see the marker, so it would skip the producer's later
 	// records as aborted too.
 	first := max(data.FirstOffset, firstBase)
 	for _, t := range block.Aborted {
@@ -368,70 +359,4 @@ func (l *Log) hasOtherEpochAt(offset int64, epoch int32) (bool, error) {
 	}
 	h, err := segment.ParseHeader(b, 0)
 	return err == nil && h.BaseOffset <= offset && h.Epoch != epoch, err
-}
-
-// AbortedTxns returns the aborted transactions that overlap the offset range [first, end). end must not be above the last stable offset.
-func (l *Log) AbortedTxns(first, end int64) ([]index.AbortedTxn, error) {
-	txns, err := l.AbortedTxnsIn(first, end)
-	if l.files.Segments().Floor(first) < 0 { // checked last, because retention can remove a segment at any time
-		return nil, fmt.Errorf("%w: offset %d of %v", protocol.ErrOffsetOutOfRange, first, l.files.Partition)
-	}
-	return txns, err
-}
-
-// SegmentAround returns the base offsets of the segment that holds offset and of the next segment. If there is no next segment, next is
-// math.MaxInt64.
-func (l *Log) SegmentAround(offset int64) (base, next int64) {
-	segments := l.files.Segments()
-	i := max(0, segments.Floor(offset))
-	if i == len(segments)-1 {
-		return segments[i].BaseOffset, math.MaxInt64
-	}
-	return segments[i].BaseOffset, segments[i+1].BaseOffset
-}
-
-// SizeFrom returns the size of the batches from offset to the end of the log.
-func (l *Log) SizeFrom(offset int64) (int64, error) {
-	segments, end, _ := l.files.SegmentsAndEnd()
-	if offset >= end {
-		return 0, nil
-	}
-	segments = segments[max(0, segments.Floor(offset)):]
-	pos, err := l.files.PositionOf(segments[0], offset, segments[0].Size.Load(), -1)
-	return segments.Size() - pos, err
-}
-
-// ProducersBelow returns a snapshot of the producers whose last batch lies below offset. It is for a new replica whose log begins at
-// offset. That replica never gets the batches of these producers, so it would otherwise not know them.
-func (l *Log) ProducersBelow(offset int64) ([]byte, error) {
-	l.files.Mu.Lock()
-	defer l.files.Mu.Unlock()
-	p, err := l.producers.StateLocked()
-	if err != nil {
-		return nil, err
-	}
-	return p.SnapshotBelow(offset), nil
-}
-
-// StartWithProducers empties the log and starts it at offset, like [Log.TruncateFullyAndStartAt]. Then it loads the producers in snapshot,
-// which is the result of [Log.ProducersBelow] on the log that is being copied.
-func (l *Log) StartWithProducers(offset int64, snapshot []byte, leaderEpoch int32) error {
-	entries, err := producer.ParseSnapshot(snapshot)
-	if err == nil {
-		err = l.TruncateFullyAndStartAt(offset, leaderEpoch)
-	}
-	if err != nil || len(entries) == 0 {
-		return err
-	}
-	l.files.Mu.Lock()
-	defer l.files.Mu.Unlock()
-	p, err := l.producers.StateLocked()
-	if err != nil || l.LogEndOffset() != offset {
-		return err
-	}
-	l.producers.Seen.Store(true)
-	if err := p.InstallSnapshot(offset, entries, l.producers.Limit.HistoryLimit()); err != nil {
-		return l.files.Fail("write producer snapshot", err)
-	}
-	return nil
 }

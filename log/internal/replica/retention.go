@@ -47,10 +47,7 @@ func (l *Log) deleteSegments(deleteLocked func() (int, error)) (int, error) {
 	if err == nil && l.files.StartEntry() > start { // a segment could not be renamed
 		err = l.disk.DeferFlushIfDiskFull(l.files.DataDir.LogStarts.StoreIfStale())
 	}
-	if err != nil {
-		return n, l.files.Fail("delete segments", err)
-	}
-	return n, nil
+	return n, l.files.Fail("delete segments", err)
 }
 
 func (l *Log) deleteOldSegmentsLocked() (int, error) {
@@ -84,10 +81,7 @@ func (l *Log) deleteOldSegmentsLocked() (int, error) {
 			t, err := l.files.RetentionTimestampLocked(s)
 			return t < oldest, err
 		})
-		deleted += n
-		if err != nil {
-			return deleted, err
-		}
+		return deleted + n, err
 	}
 	return deleted, nil
 }
@@ -173,7 +167,7 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment.Segment, next
 		return 0, err
 	}
 	if n == len(segments) {
-		if _, err := l.rollLocked(l.Config(), 0, 0, l.files.NowMs()); err != nil {
+		if _, err := l.rollLocked(0, 0, l.files.NowMs()); err != nil {
 			return 0, err
 		}
 		segments = l.files.Segments()
@@ -242,4 +236,89 @@ func (l *Log) deleteOldestLocked(segments segment.List, producers *producer.Stat
 		return i, nil
 	}
 	return len(segments), nil
+}
+
+// RetentionFigures returns what retention compares with its limits before it deletes the local segment that holds offset: the
+// time of that segment, and the size of the later ones.
+func (l *Log) RetentionFigures(offset int64) (timeMs, laterBytes int64, err error) {
+	segments := l.files.Segments().From(offset)
+	timeMs, err = l.files.MaxTimestampOf(segments[0])
+	if err == nil && timeMs < 0 {
+		timeMs, err = l.files.LastModified(segments[0])
+	}
+	return timeMs, segments[1:].Size(), err
+}
+
+// DeleteRecordsTo is [Log.RaiseLocalStartOffset] for a client's request. An offset of -1 means the high watermark. It returns
+// the log start offset.
+func (l *Log) DeleteRecordsTo(offset int64) (int64, error) {
+	if offset == -1 {
+		offset = l.HighWatermark()
+	}
+	_, err := l.RaiseLocalStartOffset(offset)
+	return l.LocalStartOffset(), err
+}
+
+// RaiseLocalStartOffset raises the local start offset as [RaiseLocalStartOffsets] does, and reports whether it has changed.
+func (l *Log) RaiseLocalStartOffset(offset int64) (bool, error) {
+	before, change := l.LocalStartOffset(), []StartChange{{Log: l, Offset: offset}}
+	RaiseLocalStartOffsets(change)
+	return l.LocalStartOffset() > before, change[0].Err
+}
+
+// StartChange is a new log start offset for [RaiseLocalStartOffsets], which sets Err.
+type StartChange struct {
+	Log    *Log
+	Offset int64 // at most the high watermark
+	Err    error // [ErrStaleLeaderEpoch] while another log is replacing this one
+}
+
+// RaiseLocalStartOffsets raises the start offsets of logs, and returns when they are on the disk. The logs of a data directory
+// share one write of its checkpoint. The segments that lie wholly below the offsets are removed in the background.
+//
+// If the disk is too full for the checkpoint, the change has an error but takes effect, so that retention can make room.
+func RaiseLocalStartOffsets(changes []StartChange) {
+	for i := range changes {
+		changes[i].Err = changes[i].Log.raiseLogStart(changes[i].Offset)
+	}
+	for i := range changes {
+		if c := &changes[i]; c.Err == nil {
+			c.Err = c.Log.files.DataDir.LogStarts.StoreIfStaleOrFail()
+		}
+	}
+}
+
+func (l *Log) raiseLogStart(offset int64) error {
+	l.files.Mu.Lock()
+	defer l.files.Mu.Unlock()
+	if l.disk.Successor != nil { // the replacing log may already have copied the log start offset
+		return ErrStaleLeaderEpoch
+	}
+	if highWatermark := l.HighWatermark(); offset < 0 || offset > highWatermark {
+		return &OffsetOutOfRangeError{Partition: l.files.Partition, Asked: offset, LogStart: l.LocalStartOffset(), End: highWatermark}
+	}
+	return l.raiseLogStartLocked(offset, "records deleted")
+}
+
+func (l *Log) raiseLogStartLocked(offset int64, reason string) error {
+	if err := l.Err(); err != nil {
+		return err
+	}
+	if offset <= l.LocalStartOffset() {
+		return nil
+	}
+	epochs, err := l.files.EpochCacheLocked()
+	if err != nil {
+		return err
+	}
+	l.files.SetLocalStartOffset(offset)
+	epochs.TruncateFromStart(offset)
+	if l.producers.Live != nil {
+		l.producers.Live.OnLogStart(offset)
+		l.producers.UpdateFirstUnstableLocked()
+	}
+	l.files.DataDir.LogStarts.MarkStale()
+	l.files.DataDir.RecoveryPoints.MarkStale() // it has a second copy of the log start offset
+	l.files.Logger.Info("incremented log start offset", "partition", l.files.Partition, "offset", offset, "reason", reason)
+	return nil
 }

@@ -92,3 +92,96 @@ func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
 	}
 	return nil
 }
+
+// LatestEpoch is the newest leader epoch known to the log, -1 if none is.
+func (l *Log) LatestEpoch() int32 {
+	if c, err := l.files.EpochCache(); err == nil {
+		return c.LatestEpoch()
+	}
+	return -1
+}
+
+// EpochForOffset is the leader epoch in which the record at offset was written, -1 if unknown.
+func (l *Log) EpochForOffset(offset int64) int32 { return l.files.EpochForOffset(offset) }
+
+// EndOffsetForEpoch serves OffsetForLeaderEpoch. It returns the largest known epoch that is not above the requested one,
+// and that epoch's end offset. Both are -1 if there is none.
+func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64) {
+	c, err := l.files.EpochCache()
+	if err != nil {
+		return -1, -1
+	}
+	// The local epoch cache may not reach back to the requested epoch. A leader then also uses the epochs of the remote segments.
+	if known := c.Entries(); l.isLeader() && (len(known) == 0 || epoch < known[0].Epoch) {
+		c = l.epochsWithRemote()
+	}
+	if latest := c.LatestEpoch(); epoch > latest && epoch <= l.LeaderEpoch() && l.Config().Mirror {
+		// The batches of a mirror keep the leader epochs of the source cluster, so the cache lacks the epoch of the mirror's own leader.
+		// Respond as if that epoch began at the log end offset.
+		if latest < 0 {
+			return epoch, l.LocalStartOffset()
+		}
+		epoch = latest
+	}
+	return c.EndOffsetFor(epoch, l.LogEndOffset())
+}
+
+// DivergingOffset returns the offset to which a follower must truncate its log. The arguments are the leader's response to the follower's
+// last leader epoch: epoch is the leader's newest epoch that is not above the follower's, and endOffset is where that epoch ends in the
+// leader's log. They come from a Fetch response (KIP-595), or from OffsetForLeaderEpoch (KIP-101, KIP-279).
+//
+// If the follower's log does not have that epoch, the result is the end of an earlier epoch, and the follower asks again after the
+// truncation. A leader without leader epochs sends a negative endOffset. The result is then the high watermark, because the two logs are
+// known to agree only up to there.
+func (l *Log) DivergingOffset(epoch int32, endOffset int64) int64 {
+	if endOffset < 0 {
+		return l.HighWatermark()
+	}
+	end := l.LogEndOffset()
+	if epoch < 0 {
+		return min(endOffset, end)
+	}
+	switch found, own := l.EndOffsetForEpoch(epoch); {
+	case own < 0:
+		return min(endOffset, end)
+	case found != epoch:
+		return min(own, end)
+	default:
+		return min(own, endOffset, end)
+	}
+}
+
+// RaiseHighWatermark moves the high watermark up to offset, but not above the log end offset. It reports whether the high watermark
+// moved.
+//
+// leaderEpoch is the epoch in which the caller learned how far the log is replicated. If the log's role has changed since, the high
+// watermark stays, because a truncation may have replaced the records below offset. It also stays while the log is out of service,
+// because a leader must not acknowledge records that may be missing from its disk.
+func (l *Log) RaiseHighWatermark(offset int64, leaderEpoch int32) bool {
+	if offset <= l.HighWatermark() {
+		return false
+	}
+	l.files.Mu.Lock()
+	defer l.files.Mu.Unlock()
+	offset = min(offset, l.LogEndOffset())
+	if offset <= l.HighWatermark() || leaderEpoch != l.leaderEpoch.Load() || l.Err() != nil {
+		return false
+	}
+	l.producers.SetHighWatermarkLocked(offset)
+	return true
+}
+
+// HasLeaderAcks reports whether records above the high watermark may have been acknowledged, also by an earlier process.
+//
+// A leader that acknowledges records before its followers have them (acks=1) may hold their only copy. If it is replaced, it saves them
+// before it truncates its log. It must know that also after a restart, and its disk may hang by the time that it is replaced. So the
+// log is marked from the first such acknowledgement on, by an entry in the high watermark checkpoint.
+func (l *Log) HasLeaderAcks() bool { return l.disk.HasLeaderAcks.Load() }
+
+// SetLeaderAcks sets or removes the mark for [Log.HasLeaderAcks]. It does not wait for the disk: the next checkpoint stores it.
+func (l *Log) SetLeaderAcks(has bool) {
+	if l.disk.HasLeaderAcks.Load() != has {
+		l.disk.HasLeaderAcks.Store(has)
+		l.files.DataDir.HighWatermarks.MarkStale()
+	}
+}

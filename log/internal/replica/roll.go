@@ -17,7 +17,7 @@ func (l *Log) segmentForAppendLocked(cfg *segment.Config, size, firstOffset, las
 	if err != nil || !roll {
 		return s, err
 	}
-	return l.rollLocked(cfg, firstOffset, lastOffset, nowMs)
+	return l.rollLocked(firstOffset, lastOffset, nowMs)
 }
 
 // shouldRollLocked reports whether an append of size bytes needs a new segment instead of the active segment s. It does if s would become
@@ -27,7 +27,7 @@ func (l *Log) shouldRollLocked(s *segment.Segment, cfg *segment.Config, size, la
 	if !s.CanHoldOffset(lastOffset) || (have > 0 && s.HasUnreadableEnd) {
 		return true, nil
 	}
-	// if the broker has too many segments, a small segment is not rolled, whatever the topic's settings say; see segment_limit.go.
+	// If the broker has too many segments, a small segment is not rolled, whatever the topic's settings say; see [Shared].SegmentsPerLog.
 	if have < MinCrowdedSegmentSize && l.isCrowded() {
 		return false, nil
 	}
@@ -57,7 +57,7 @@ func (l *Log) shouldRollLocked(s *segment.Segment, cfg *segment.Config, size, la
 
 // rollLocked closes the active segment and begins another one, for batches from firstOffset to lastOffset. A roll is
 // part of an append, so it does not wait for the disk: the closed segment and the snapshot are flushed in the background.
-func (l *Log) rollLocked(cfg *segment.Config, firstOffset, lastOffset, nowMs int64) (*segment.Segment, error) {
+func (l *Log) rollLocked(firstOffset, lastOffset, nowMs int64) (*segment.Segment, error) {
 	segments := l.files.Segments()
 	active := segments.Active()
 	base, err := l.files.NextSegmentBaseLocked(firstOffset, lastOffset)
@@ -103,7 +103,7 @@ func (l *Log) rollLocked(cfg *segment.Config, firstOffset, lastOffset, nowMs int
 // rollAtEndLocked ends the appends to the active segment, so that its batches can be read without the lock.
 func (l *Log) rollAtEndLocked() error {
 	end := l.LogEndOffset()
-	_, err := l.rollLocked(l.Config(), end, end, l.files.NowMs())
+	_, err := l.rollLocked(end, end, l.files.NowMs())
 	return err
 }
 
@@ -115,10 +115,8 @@ func RollIfOld(l *Log) error {
 		return nil
 	}
 	nowMs, end := l.files.NowMs(), l.LogEndOffset()
-	if _, err := l.segmentForAppendLocked(l.Config(), 0, end, end, nowMs, nowMs); err != nil {
-		return l.files.Fail("roll a segment", err)
-	}
-	return nil
+	_, err := l.segmentForAppendLocked(l.Config(), 0, end, end, nowMs, nowMs)
+	return l.files.Fail("roll a segment", err)
 }
 
 // isCrowded reports whether the broker has too many segments, and this log has reached its share of them.

@@ -12,7 +12,7 @@ import (
 )
 
 // TruncateTo removes everything at and after offset, and reports whether it removed anything. Batches are removed whole:
-// if offset lies inside a batch, the records before it in that batch are removed too. The log end offset still becomes
+// If offset lies inside a batch, the records before it in that batch are removed too. The log end offset still becomes
 // offset, as in Apache Kafka.
 //
 // Only a follower's log is truncated. leaderEpoch is the epoch of the leader whose log was compared with this one. It must
@@ -24,7 +24,7 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	return l.truncate(offset, leaderEpoch, false)
 }
 
-// TruncateDiverged is [Log.TruncateTo] for a follower that removes what its leader lacks. Damage just before offset stays as a hole, for a
+// TruncateDiverged is [Log.TruncateTo] for a follower that removes what its leader lacks. Damage just before offset stays listed, for a
 // repair to fill. Those records may be committed. If the log ended before them, it would pass for complete, and as the next leader it would
 // make the other replicas truncate their copies.
 func (l *Log) TruncateDiverged(offset int64, leaderEpoch int32) error {
@@ -67,10 +67,7 @@ func (l *Log) truncate(offset int64, leaderEpoch int32, keepsHole bool) (bool, e
 		end = min(end, offset)
 	}
 	waiters = l.disk.TakeTruncatedWaitersLocked(end)
-	if err != nil {
-		return false, l.files.Fail("truncate", err)
-	}
-	return true, nil
+	return err == nil, l.files.Fail("truncate", err)
 }
 
 // pauseCleanerForTruncation pauses compaction until the function that it returns is called. That function also lowers the
@@ -122,7 +119,7 @@ func (l *Log) truncateLocked(offset int64, keepsHole bool) error {
 		return err
 	}
 	// Update the state that readers see before changing any file. A reader that is already inside the removed part detects
-	// the truncation because l.truncations changes.
+	// the truncation because the count of truncations changes.
 	l.files.Truncations.Add(1)
 	l.files.SetEndLocked(segments[:keep:keep], t.size, offset)
 	// Increment again, because a concurrent sync may have read the new counter together with the old end offset.
@@ -141,7 +138,7 @@ func (l *Log) truncateLocked(offset int64, keepsHole bool) error {
 //  4. Later segments and producer snapshots are removed, and the segment is truncated.
 //  5. The log is flushed.
 //
-// A crash in steps 1 to 4 leaves a log without holes that is at least as long as it should be. The follower truncates it again.
+// A crash in steps 1 to 4 leaves a log that lacks no batch and is at least as long as it should be. The follower truncates it again.
 type truncation struct {
 	log       *Log
 	offset    int64
@@ -159,7 +156,7 @@ func (t *truncation) finish() error {
 	if err := l.disk.LowerStartLocked(t.offset); err != nil {
 		return err
 	}
-	// Delete the newest segment first. A crash then leaves a log that is too long, but has no hole.
+	// Delete the newest segment first. A crash then leaves a log that is too long, but lacks no batch.
 	for n := len(t.removed); n > 0; n-- {
 		if err := l.disk.DeleteSegmentLocked(t.removed[n-1], t.producers, "log truncation"); err != nil {
 			return err
@@ -178,7 +175,7 @@ func (t *truncation) finish() error {
 		}
 		l.files.SetSegmentsLocked(append(slices.Clip(segments), s))
 	}
-	// The later segments must be gone for good before this one is truncated, or a power cut could leave a hole before them.
+	// The later segments must be gone for good before this one is truncated, or a power cut could lose offsets before them.
 	if err := l.files.SyncLogDir(); err != nil {
 		return err
 	}
@@ -229,10 +226,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64, leaderEpoch int32) error {
 		// This includes waiters for offsets below the new start offset, because their records are gone too.
 		waiters = l.disk.TakeTruncatedWaitersLocked(-1)
 	}
-	if err != nil {
-		return l.files.Fail("truncate", err)
-	}
-	return nil
+	return l.files.Fail("truncate", err)
 }
 
 func (l *Log) truncateFullyLocked(offset int64) error {
@@ -286,7 +280,7 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		if err := l.files.ClearDamage(0, math.MaxInt64); err != nil {
 			return err
 		}
-		// Without a file of epochs, a start takes the offsets below the first segment for lost; see recovery.logLoad.replaceMissingFirstSegment.
+		// Without a file of epochs, a start takes the offsets below the first segment for lost.
 		epochs.Reset()
 		if err := l.disk.DeferFlushIfDiskFull(l.files.WriteEpochs(true)); err != nil {
 			return err

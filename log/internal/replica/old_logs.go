@@ -11,23 +11,23 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A follower that must give up committed or acknowledged records first copies them into a directory beside its log, named
+// savedTailChunk is how many bytes of a tail are copied at once.
+const savedTailChunk = 1 << 20
+
+// SaveTail durably copies all batches from the one with offset on, and returns the directory of the copy. The path is empty if
+// there are no such batches. A repeated call for the same records finds the earlier copy. No other goroutine may append to the log
+// or truncate it during the call. An error leaves no copy, and a failed write does not take the log out of service.
+//
+// A follower that must truncate committed or acknowledged records first copies them into a directory beside its log, named
 //
 //	<topic>-<partition>.saved<first offset>x<hash>-stray
 //
 // It has partition.metadata, and one segment file with the batches as they were stored, so those of an encrypted topic stay
 // sealed. The name ends like that of a stray log, so Apache Kafka and earlier versions leave it alone. Only an operator deletes it.
 // It is no larger than what the truncation then frees.
-
-const (
-	savedTailChunk = 1 << 20 // bytes that are copied at once
-)
-
-// SaveTail durably copies all batches from the one with offset on, and returns the directory of the copy. The path is empty if
-// there are no such batches. A repeated call for the same records finds the earlier copy. No other goroutine may append to the log
-// or truncate it during the call. An error leaves no copy, and a failed write does not take the log out of service.
 func (l *Log) SaveTail(offset int64) (path string, err error) {
 	from, end := max(offset, l.LocalStartOffset()), l.LogEndOffset()
 	if from >= end {
@@ -78,7 +78,7 @@ func (l *Log) copyTail(target string, from, end int64) (err error) {
 			return err
 		}
 	}
-	f, err := fsys.OpenFile(filepath.Join(target, segment.FileName(from, ".log")), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := fsys.OpenFile(filepath.Join(target, segment.FileName(from, segment.LogSuffix)), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
 	}
@@ -115,4 +115,48 @@ func (l *Log) copyBatches(f vfs.File, from, end int64) error {
 		from = data.NextOffset
 	}
 	return nil
+}
+
+// prepareAsideLocked creates the directory for the segments of a log that will begin again at offset. The result is nil if
+// the log has no record below offset that the partition keeps in the object store.
+//
+// A replica of a tiered partition must sometimes begin again at a higher offset, because the records before it are in the object
+// store. It cannot wait for the store, and it may have the last copy of records that the store has lost. So it moves its segment
+// files into a directory beside the log, which is an old log of the kind [datadir.Aside].
+//
+// That takes no room, and copies nothing. The tiering manager then looks into the store. It deletes the directory, or makes it a
+// saved tail, which only an operator deletes.
+func (l *Log) prepareAsideLocked(offset int64) (*datadir.OldLog, error) {
+	_, remote := l.remotePart()
+	aside := &datadir.OldLog{Kind: datadir.Aside, DataDir: l.DataDir(), TopicPartition: l.files.Partition, TopicID: l.TopicID(),
+		StartOffset: max(l.LocalStartOffset(), remote.Start), EndOffset: min(l.LogEndOffset(), offset)}
+	if !remote.Exists || aside.StartOffset >= aside.EndOffset || l.IsFuture() {
+		return nil, nil
+	}
+	id := protocol.NewUUID()
+	aside.Path = filepath.Join(l.DataDir(), datadir.LogDirName(l.files.Partition, fmt.Sprintf(datadir.AsideFormat, aside.StartOffset, aside.EndOffset, id[:8])))
+
+	fsys := l.files.FS
+	if err := fsys.MkdirAll(aside.Path, 0o755); err != nil {
+		return nil, err
+	}
+	if err := checkpoint.WritePartitionMetadata(fsys, aside.Path, aside.TopicID); err != nil {
+		return nil, err
+	}
+	return aside, fsys.SyncDir(l.DataDir())
+}
+
+// moveAsideLocked moves the files with the batches of segments, oldest first. A repeated call goes on where the last has failed.
+func (l *Log) moveAsideLocked(segments segment.List, aside *datadir.OldLog) error {
+	for _, s := range segments {
+		l.files.MarkSegmentGone(s)
+		if err := l.files.CloseSegmentLocked(s); err != nil {
+			return err
+		}
+		err := l.files.FS.Rename(s.Path(l.Dir(), segment.LogSuffix), s.Path(aside.Path, segment.LogSuffix))
+		if err != nil && !vfs.IsNotExist(err) {
+			return err
+		}
+	}
+	return l.files.FS.SyncDir(aside.Path)
 }

@@ -8,12 +8,94 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/cleaner"
+	"github.com/barnabas-broker/barnabas/log/internal/datadir"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
-// cleanableLog is a log as the cleaner sees it.
+// CompactionBounds returns how far compaction has got in this log, or in the logs from which it was copied.
+func (l *Log) CompactionBounds() datadir.CompactionBounds {
+	b := l.disk.StoredBounds()
+	b.CleanBelow = max(b.CleanBelow, l.LocalStartOffset())
+	if c := l.node.Cleaner; c != nil {
+		if checkpoint, _ := c.Checkpoint(l.DataDir(), l.files.Partition); checkpoint <= l.LogEndOffset() {
+			b.CleanBelow = max(b.CleanBelow, checkpoint)
+		}
+	}
+	return b
+}
+
+// BoundsForCopy returns the bounds for a follower that begins to copy this log. RemovedBelow does not rise afterwards until
+// the cleaner has asked the replicas anew, that follower among them.
+func (l *Log) BoundsForCopy() datadir.CompactionBounds {
+	l.files.Mu.Lock()
+	l.copiesBegun.Add(1)
+	l.files.Mu.Unlock()
+	return l.CompactionBounds()
+}
+
+// IsPartialCopy reports whether the log has yet to reach the offset up to which its source was compacted.
+func (l *Log) IsPartialCopy() bool { return l.LogEndOffset() < l.disk.StoredBounds().CleanBelow }
+
+// InheritBounds prepares a follower's log for records from a log with the given bounds. [Log.SyncBounds] must succeed before
+// they are appended. leaderEpoch is as for [Log.TruncateTo].
+func (l *Log) InheritBounds(source datadir.CompactionBounds, leaderEpoch int32) error {
+	l.files.Mu.Lock()
+	defer l.files.Mu.Unlock()
+	if err := l.checkRoleLocked(false, leaderEpoch); err != nil {
+		return err
+	}
+	before, end := l.disk.StoredBounds(), l.LogEndOffset()
+	next := before
+	if end == l.LocalStartOffset() {
+		next.CleanBelow = source.CleanBelow
+	} else {
+		next.CleanBelow = min(before.CleanBelow, max(source.CleanBelow, end))
+	}
+	if end < source.RemovedBelow {
+		next.RemovedBelow = max(before.RemovedBelow, source.RemovedBelow)
+	}
+	if next != before {
+		l.disk.SetBounds(next)
+	}
+	return nil
+}
+
+// EndPartialCopy is called before a log gets records from another source than a replica. An unclean election can bring that
+// about in the middle of a copy, and the inherited bounds say nothing about the new records.
+func (l *Log) EndPartialCopy() error {
+	if !l.IsPartialCopy() {
+		return nil
+	}
+	before := l.disk.StoredBounds()
+	l.disk.SetBounds(datadir.CompactionBounds{CleanBelow: l.LogEndOffset(), RemovedBelow: min(before.RemovedBelow, l.LogEndOffset())})
+	err := l.SyncBounds()
+	if err != nil {
+		l.disk.SetBounds(before) // the next call writes them again
+	}
+	return err
+}
+
+// SyncBounds makes the bounds durable. The logs of a data directory share one write.
+func (l *Log) SyncBounds() error { return l.files.DataDir.RecoveryPoints.StoreIfStaleOrFail() }
+
+// Covers reports whether this log, which is the new copy, has each record of a stale log, or a record that cancels it. Offsets alone cannot
+// show that, because the newer value of a key may lie anywhere in the leader's log. isDurable says that it would also do so after a power cut.
+func (l *Log) Covers(stale datadir.OldLog) (isCovered, isDurable bool) {
+	bounds := l.disk.StoredBounds()
+	isCovered = stale.IsReplaced() && !l.disk.EndsBelowBounds() && l.DivergingOffset(stale.LastEpoch, stale.EndOffset) >= stale.EndOffset
+	return isCovered, l.DurableOffset() >= max(stale.EndOffset, bounds.CleanBelow, bounds.RemovedBelow)
+}
+
+// RequestCompaction makes the log due for compaction, whatever its dirty ratio, until it is compacted up to offset.
+func (l *Log) RequestCompaction(offset int64) {
+	if c := l.node.Cleaner; c != nil && offset > 0 {
+		c.Request(l.files.Partition, offset, l.LogEndOffset())
+	}
+}
+
+// cleanableLog implements [cleaner.Log], which describes its methods.
 type cleanableLog struct{ *Log }
 
 // Cleanable returns the cleaner's view of a log.
@@ -29,7 +111,8 @@ func (l cleanableLog) CleanableSegments() []cleaner.Segment {
 }
 
 func (l cleanableLog) LastRecordsOfProducers() map[int64]producer.LastRecord {
-	return l.producers.LastRecordsOfProducers()
+	records, _ := l.producers.Query((*producer.StateManager).LastRecords)
+	return records
 }
 
 func (l cleanableLog) SyncForCompaction(offset int64) error {
@@ -116,13 +199,12 @@ func (s *cleanableSegment) Verify(progress func(bytes int) error) ([]segment.Byt
 }
 
 func (s *cleanableSegment) PositionBefore(offset int64) (int64, error) {
-	v, err := s.log.files.OpenVerifier(s.segment)
+	v, err := s.log.files.OpenVerifierAt(s.segment, offset)
 	if err != nil {
 		return 0, err
 	}
 	defer v.Close()
-	err = v.SeekOffset(offset)
-	return v.Pos, err
+	return v.Pos, nil
 }
 
 func (s *cleanableSegment) ReadAt(p []byte, pos int64) (int, error) {
@@ -135,7 +217,7 @@ func (s *cleanableSegment) ReadAt(p []byte, pos int64) (int, error) {
 }
 
 // ReplaceSegments replaces the old segments with the sealed segment that compaction has made from them. The names of the files
-// show the next start how far it got (see [recovery.logLoad.finishSwaps]):
+// show the next start how far it got (see swaps.go in package recovery):
 //
 //	some .cleaned file   the new segment may be incomplete; it is removed, and the old segments stay
 //	only .swap files     the new segment is complete and synced; it replaces the old segments that are left
@@ -151,13 +233,9 @@ func (l cleanableLog) ReplaceSegments(cleaned cleaner.CleanedSegment, old []clea
 	}
 	segments := l.files.Segments()
 	first := segments.Floor(old[0].BaseOffset())
-	if first < 0 || first+len(old) >= len(segments) {
+	isSame := func(s *segment.Segment, o cleaner.Segment) bool { return s == o.(*cleanableSegment).segment }
+	if first < 0 || first+len(old) >= len(segments) || !slices.EqualFunc(segments[first:first+len(old)], old, isSame) {
 		return fmt.Errorf("replace segments of %v: %w", l.files.Partition, segment.ErrGone)
-	}
-	for i, o := range old {
-		if segments[first+i] != o.(*cleanableSegment).segment {
-			return fmt.Errorf("replace segments of %v: %w", l.files.Partition, segment.ErrGone)
-		}
 	}
 	producers, err := l.producers.StateLocked()
 	if err != nil {
@@ -178,10 +256,8 @@ func (l cleanableLog) ReplaceSegments(cleaned cleaner.CleanedSegment, old []clea
 		}
 		return l.files.Fail("replace segments", err)
 	}
-	if err := l.replaceSegmentsLocked(c, segments, first, len(old), producers); err != nil {
-		return l.files.Fail("replace segments", err)
-	}
-	return nil
+	err = l.replaceSegmentsLocked(c, segments, first, len(old), producers)
+	return l.files.Fail("replace segments", err)
 }
 
 func (l cleanableLog) replaceSegmentsLocked(c *segment.Cleaned, segments segment.List, first, count int, producers *producer.StateManager) error {
@@ -258,14 +334,12 @@ func (l cleanableLog) RollIfOverdue(nowMs int64) {
 	}
 	ageMs, err := l.files.SegmentAgeMsLocked(s, nowMs, nowMs)
 	if err == nil && ageMs > lagMs {
-		_, err = l.rollLocked(cfg, 0, 0, l.files.NowMs())
+		_, err = l.rollLocked(0, 0, l.files.NowMs())
 		if err == nil {
 			l.overdueRollMs = nowMs
 		}
 	}
-	if err != nil {
-		_ = l.files.Fail("roll a segment", err) // it reports the error
-	}
+	_ = l.files.Fail("roll a segment", err) // it reports the error
 }
 
 // PermitRemovals returns the present limit. If that is above offset, it first records durably that the log may lack tombstones
