@@ -7,4 +7,8 @@
 // uneven, or [Shared] has put off a handover between members.
 //
 // The test with the build tag peers runs each function beside the assignor of Apache Kafka that has the same purpose.
+//
+// TestRandomSequencesLong compares each assignor with Apache Kafka's. With the members in the same order, only [Shared] is ever less even
+// or needs more moves. Apache Kafka's assignor of tasks puts them where their state is before it evens the processes, so it sometimes
+// restores less state.
 package assign

@@ -16,6 +16,8 @@ import (
 const copiers = "copiers"
 
 // runExactlyOnce: two members copy a topic in transactions, and the output has one committed copy of each input.
+//
+// No aborted record is visible, and offsets that were sent before an abort never take effect.
 func runExactlyOnce(w *world) {
 	in, out := w.east.createTopic("input"), w.east.createTopic("output")
 	options := append(memberOptions(copiers, in, oneIn(2)), kgo.FetchIsolationLevel(kgo.ReadCommitted()))

@@ -26,6 +26,8 @@ func runPlainWrites(w *world) {
 }
 
 // runIdempotentWrites: each record is stored once, in the order in which it was sent, however late its batch is repeated.
+//
+// A producer's last five batches keep their offsets, and all replicas know the same about the producers.
 func runIdempotentWrites(w *world) {
 	var repeating sync.WaitGroup
 	defer repeating.Wait()
