@@ -66,7 +66,8 @@ type (
 	UpTo                  = segment.UpTo
 	FS                    = vfs.FS
 	File                  = vfs.File
-	OS                    = vfs.OS
+
+	OS = vfs.OS
 )
 
 // The constants of the parts.

@@ -193,7 +193,8 @@ func (r *replacement) CopyUpTo(end int64, untilTxnsEnd bool) error {
 		if !r.hasBounds {
 			r.bounds, r.hasBounds = c.Bounds, true
 		}
-		r.bounds = datadir.CompactionBounds{CleanBelow: min(r.bounds.CleanBelow, c.Bounds.CleanBelow), RemovedBelow: max(r.bounds.RemovedBelow, c.Bounds.RemovedBelow)}
+		r.bounds.CleanBelow = min(r.bounds.CleanBelow, c.Bounds.CleanBelow)
+		r.bounds.RemovedBelow = max(r.bounds.RemovedBelow, c.Bounds.RemovedBelow)
 		r.mayHideLoss = r.mayHideLoss || c.MayHideLoss
 		if err := r.Add(&c, end, untilTxnsEnd); err != nil {
 			return err
