@@ -18,10 +18,8 @@ import (
 func (l *Log) CompactionBounds() datadir.CompactionBounds {
 	b := l.disk.StoredBounds()
 	b.CleanBelow = max(b.CleanBelow, l.LocalStartOffset())
-	if c := l.node.Cleaner; c != nil {
-		if checkpoint, _ := c.Checkpoint(l.DataDir(), l.files.Partition); checkpoint <= l.LogEndOffset() {
-			b.CleanBelow = max(b.CleanBelow, checkpoint)
-		}
+	if checkpoint, _ := l.node.Cleaner.Checkpoint(l.DataDir(), l.files.Partition); checkpoint <= l.LogEndOffset() {
+		b.CleanBelow = max(b.CleanBelow, checkpoint)
 	}
 	return b
 }

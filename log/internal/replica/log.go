@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -82,9 +81,6 @@ func New(node *Shared, d *durable.Shared, tp protocol.TopicPartition, dirName st
 
 // DiskOf gives the owner of a log its parts, to load, flush and close it. It is no method, so that the users of a log cannot call it.
 func DiskOf(l *Log) *durable.State { return &l.disk }
-
-// ErrUnknownLog says that there is no such log here.
-var ErrUnknownLog = errors.New("no such log")
 
 // Partition is the partition that the log is a replica of.
 func (l *Log) Partition() protocol.TopicPartition { return l.files.Partition }

@@ -74,7 +74,7 @@ func (l *Log) truncate(offset int64, leaderEpoch int32, keepsHole bool) (bool, e
 // cleaner's checkpoint to the segment that was truncated.
 func (l *Log) pauseCleanerForTruncation(offset int64) (done func()) {
 	c := l.node.Cleaner
-	if c == nil || l.IsFuture() {
+	if l.IsFuture() {
 		return func() {}
 	}
 	resume := c.PauseFor(l.files.Partition)
