@@ -26,7 +26,11 @@ func TestRandomDamageIsRepaired(t *testing.T) {
 	}
 	first := cmp.Or(*exploreSeed, rand.Uint64N(1<<40))
 	for seed := first; seed < first+uint64(count); seed++ {
-		t.Run(fmt.Sprint("-explore.seed=", seed), func(t *testing.T) { newDamageHistory(t, seed).run() })
+		t.Run(fmt.Sprint("-explore.seed=", seed), func(t *testing.T) {
+			h := newDamageHistory(t, seed)
+			h.rechecks = seed%2 == 1
+			h.run()
+		})
 	}
 }
 
@@ -62,6 +66,7 @@ type damageHistory struct {
 	isAborted       map[int]bool
 	isCompacted     bool
 	hasWrongEpoch   bool
+	rechecks        bool // the background check looks at the listed damage after each repair
 	needsList       bool // only the list of damage shows that a repair has not corrected the transaction indexes
 
 	// No checksum covers a base offset. In a compacted log a wrong one can pass for a gap, so such a log gets no small change of one.
@@ -164,6 +169,9 @@ func (h *damageHistory) run() {
 			h.repairOne(false)
 			repairs++
 		}
+	}
+	if len(r.Damage()) == 0 {
+		r.want(h.batches...) // Apache Kafka would cut the log off at any bad bytes that are left between the batches
 	}
 }
 
@@ -300,6 +308,9 @@ func (h *damageHistory) repairOne(isPartial bool) {
 	h.needsList = h.needsList || errors.Is(err, ErrTxnUndecided)
 	if !errors.Is(err, ErrRepairOutdated) && !errors.Is(err, ErrTxnUndecided) {
 		noError(h.t, err)
+	}
+	if h.rechecks {
+		managerOf(h.replica.Log).recheckDamage()
 	}
 }
 

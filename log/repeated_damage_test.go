@@ -357,3 +357,31 @@ func TestStartOnAFullDiskDoesNotTurnAKillIntoAPowerCut(t *testing.T) {
 		t.Errorf("the log ends at %d", end)
 	}
 }
+
+// A file that is emptied while it is open has no bad bytes, although the segment's size says so.
+func TestPartialRepairOfAnEmptiedOpenSegmentKeepsTheRestMissing(t *testing.T) {
+	batches := plainBatches(t, 18)
+	r, source := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+	r.change(5, OffsetRange{From: 5, To: 10}, func(f File, _ int64) { f.Truncate(0) })
+	noError(t, r.repairFrom(source, OffsetRange{From: 8, To: 10}))
+	mustClose(t, managerOf(r.Log))
+	noError(t, r.fsys.disk.Remove(r.Dir()+"/"+segment.DamageFileName))
+	r.start(r.fsys.disk, "boot-1")
+	r.readAndRepair(source)
+	r.want(batches...)
+}
+
+// A partial repair keeps the bad bytes for the rest of the damage. That rest can turn out to be intact, and then needs no repair.
+func TestOffsetsThatAreIntactAgainLeaveNoBadBytes(t *testing.T) {
+	for _, offset := range []int{8, 9, 10} { // the bad bytes lie before the batch with that offset
+		batches := plainBatches(t, 18)
+		r := newRepairedReplica(t, false, batches...)
+		mustClose(t, managerOf(r.Log))
+		r.rewrite(5, func(b []byte) []byte { return slices.Insert(b, len(slices.Concat(batches[5:offset]...)), batches[0][:20]...) })
+		r.start(r.fsys.disk, "boot-1")
+		noError(t, filesOf(r.Log).AddDamage(Damage{From: 8, To: 10, Cause: "a test"}))
+		_, err := r.Salvage(OffsetRange{From: 8, To: 10})
+		noError(t, err)
+		r.want(batches...)
+	}
+}

@@ -240,7 +240,7 @@ func (r *replacement) checkHistory(c *Copy, end int64) error {
 }
 
 // Add verifies the batches of c, and appends them to the file. The other arguments are those of CopyUpTo.
-func (r *replacement) Add(c *Copy, end int64, untilTxnsEnd bool) (err error) {
+func (r *replacement) Add(c *Copy, end int64, untilTxnsEnd bool) error {
 	pos, next := int64(0), c.Next
 	for pos < int64(len(c.Batches)) {
 		h, full, err := segment.ParseFullHeader(c.Batches[pos:], pos)
@@ -262,14 +262,19 @@ func (r *replacement) Add(c *Copy, end int64, untilTxnsEnd bool) (err error) {
 		}
 	}
 	r.passGapUpTo(next)
+	return r.write(c.Batches[:pos])
+}
+
+// write appends batches to the file of the copy.
+func (r *replacement) write(batches []byte) (err error) {
 	if r.file == nil {
 		if r.file, err = r.Files.FS.OpenFile(r.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644); err != nil {
 			r.file = nil
 			return err
 		}
 	}
-	_, err = r.file.WriteAt(c.Batches[:pos], r.size)
-	r.size += pos
+	_, err = r.file.WriteAt(batches, r.size)
+	r.size += int64(len(batches))
 	return err
 }
 

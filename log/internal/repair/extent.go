@@ -18,6 +18,9 @@ type extent struct {
 	following   int64 // the base offset of the batch at end
 	hasBadBytes bool
 	span        segment.OffsetRange // the offsets that the bad bytes may have held
+	fileSize    int64               // below size if the file has been shortened while it was open
+
+	hasStrayBytes bool // some bad bytes lie between two consecutive offsets, so they have held none
 }
 
 // verifyNeighbors returns [ErrRepairOutdated] if the damage reaches further than the replacement, and lists that damage. A segment that has become
@@ -81,6 +84,13 @@ func (r *replacement) locate(c *extent) error {
 	}
 	defer walk.Close()
 	c.size, c.limit = walk.Size, walk.EndOffset
+	if c.size > 0 {
+		info, err := walk.File.Stat()
+		if err != nil {
+			return err
+		}
+		c.fileSize = info.Size()
+	}
 	c.start, c.end = walk.Header.Pos, c.size
 	pos, next := c.start, c.segment.BaseOffset // what follows the last intact batch
 	passBadBytes := func(following int64) {
@@ -88,6 +98,7 @@ func (r *replacement) locate(c *extent) error {
 			c.span.From = next
 		}
 		c.hasBadBytes, c.span.To = true, following
+		c.hasStrayBytes = c.hasStrayBytes || next == following
 	}
 	for walk.Next() {
 		h := &walk.Header

@@ -200,8 +200,9 @@ func (w *segmentRewrite) rewrite(c extent) error {
 		return err
 	}
 	// If the repair covers only a part of the damage, the bad bytes may be all that is left of some records. So they stay.
-	staysBefore := c.hasBadBytes && max(c.span.From, w.Files.LocalStartOffset()) < w.from
-	staysAfter := c.hasBadBytes && c.span.To > w.to && !staysBefore
+	hasBytes := c.hasBadBytes && c.start < c.fileSize
+	staysBefore := hasBytes && max(c.span.From, w.Files.LocalStartOffset()) < w.from
+	staysAfter := hasBytes && c.span.To > w.to && !staysBefore
 	err := w.keep(c, 0, c.start, c.segment.BaseOffset, true)
 	if err == nil && staysBefore {
 		err = w.keep(c, c.start, c.end, c.span.From, false)
@@ -276,12 +277,8 @@ func (w *segmentRewrite) keep(c extent, pos, end, next int64, withBatches bool) 
 	}
 	defer walk.Close()
 	walk.MoveTo(pos, next)
-	if !withBatches { // a file that has become shorter has no bytes to keep there
-		info, err := walk.File.Stat()
-		if err != nil {
-			return err
-		}
-		end = min(end, info.Size())
+	if !withBatches {
+		end = min(end, c.fileSize)
 		defer func() { w.replaced = nil }()
 		if err := w.findReplaced(); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"sync"
@@ -198,6 +199,38 @@ func (l *Target) ReleaseIntact(intact segment.OffsetRange) error {
 	if err != nil {
 		return err
 	}
+	if err := r.dropStrayBytes(); err != nil {
+		return err
+	}
 	r.hasProducers = true // the batches have not been read, so they may
 	return r.release(true)
+}
+
+// dropStrayBytes writes intact offsets anew from their own batches, if bad bytes lie between them. A partial repair keeps such bytes for the
+// rest of the damage. No later repair would remove them, and Apache Kafka would cut the log off there.
+func (r *replacement) dropStrayBytes() error {
+	extents, err := r.findExtents()
+	if err != nil || !slices.ContainsFunc(extents, func(c extent) bool { return c.hasStrayBytes }) {
+		return err
+	}
+	defer r.Cleaner.PauseFor(r.Files.Partition)()
+	defer r.Discard()
+	for _, c := range extents {
+		walk, err := r.Files.WalkIntactBatches(c.segment, r.from-1, segment.OffsetRange{})
+		if err != nil {
+			return err
+		}
+		for err == nil && walk.Next() && walk.Header.BaseOffset < r.to {
+			if h, full, _ := segment.ParseFullHeader(walk.Batch, 0); h.LastOffset >= r.from { // the walk has parsed it already
+				r.countBatch(&h, &full, walk.Batch)
+				err = r.write(walk.Batch)
+			}
+		}
+		walk.Close()
+		if err = cmp.Or(err, walk.Err); err != nil {
+			return err
+		}
+	}
+	r.to = max(r.to, r.next)
+	return r.RewriteSegments()
 }

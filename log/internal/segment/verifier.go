@@ -530,7 +530,7 @@ func (v *Verifier) report(d Damage, offset int64) error {
 	if err := v.addUnlessChanged(d); err != nil {
 		return err
 	}
-	if list := v.known; list != nil {
+	if list := v.known; list != nil && d.From < d.To { // bad bytes between two consecutive offsets stop no one
 		i := slices.IndexFunc(list.Damaged, func(known Damage) bool { return known.To > max(offset, d.From) && known.From < d.To })
 		if i >= 0 {
 			return list.ErrorFor(i)
