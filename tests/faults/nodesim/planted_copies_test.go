@@ -4,7 +4,7 @@ package nodesim
 var bugsOfCopies = []plantedBug{
 	{"ends the replay of a repair before the markers of the copy", "compaction", "log/internal/repair/producers.go", "(!p.isDoubted || len(p.undecided) == 0)",
 		"(BUG || !p.isDoubted || len(p.undecided) == 0)"},
-	{"does not repair from the object store", "compaction", "log/internal/replica/remote.go", "return (*r).ReadCopy(ctx, l, wanted)",
+	{"does not repair from the object store", "compaction", "log/internal/replica/repair.go", "return (*r).ReadCopy(ctx, l, wanted)",
 		"if !BUG { return (*r).ReadCopy(ctx, l, wanted) }"},
 	{"takes the gaps of a compacted copy for losses", "compaction", "log/internal/repair/compaction.go", "	if !r.isCompacted() {",
 		"if BUG && r.firstGap != (segment.OffsetRange{}) { return 0, r.lacksError(r.firstGap) }; if !r.isCompacted() {"},

@@ -78,7 +78,7 @@ var bugsOfDamage = []plantedBug{
 		"if !BUG && (p.isDoubted || p.isComplete || !p.state.Confirms(live, now, p.isComplete)) {"},
 	{"drops the batches behind a repaired range", "compaction", "log/internal/repair/install.go", "err = w.keep(c, c.end, c.size, c.following, true)",
 		"if !BUG { err = w.keep(c, c.end, c.size, c.following, true) }"},
-	{"takes the damage of a source for a gap", "", "log/internal/replica/copy.go", "			return repair.Copy{}, nil",
+	{"takes the damage of a source for a gap", "", "log/internal/replica/repair.go", "			return repair.Copy{}, nil",
 		"if BUG { return repair.Copy{Has: wanted, Next: wanted.To, AnchorOffset: wanted.To - 1, AnchorEpoch: l.EpochForOffset(wanted.To - 1), " +
 			"HighWatermark: end, Bounds: l.CompactionBounds()}, nil }; return repair.Copy{}, nil"},
 	{"repairs a copy of any size in place", "", "log/internal/repair/extent.go", "	c := extents[0]", "c := extents[0]; if BUG { return true, nil }"},
@@ -97,7 +97,7 @@ var bugsOfProgress = []plantedBug{
 
 // bugsOfRareSequences need requests that client libraries seldom send.
 var bugsOfRareSequences = []plantedBug{
-	{"loads only the last batch of a producer", "idempotent", "log/internal/replay/recall.go", "err := p.RecallBatches(",
+	{"loads only the last batch of a producer", "idempotent", "log/internal/replay/replay.go", "err := p.RecallBatches(",
 		"if BUG { return nil }; err := p.RecallBatches("},
 	{"commits the offsets of an aborted transaction", "exactly-once", "broker/group/coordinator.go", "committed: committed}", "committed: BUG || committed}"},
 }

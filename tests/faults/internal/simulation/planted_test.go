@@ -58,7 +58,7 @@ var plantedBugs = []plantedBug{
 		"	if !BUG {\n		l.files.Epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
 	{"forgets leader epochs when it is killed", "log/internal/recovery/segments.go", "		r.epochs.ReplaceRange(r.note.Epochs, r.note.LogEndOffset)\n",
 		"		if !BUG {\n			r.epochs.ReplaceRange(r.note.Epochs, r.note.LogEndOffset)\n		}\n"},
-	{"truncates too little where logs diverge", "log/internal/replica/log.go", "		return min(own, endOffset, end)\n",
+	{"truncates too little where logs diverge", "log/internal/replica/role.go", "		return min(own, endOffset, end)\n",
 		"		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
 	{"trusts the page cache after a power cut", "log/internal/datadir/progress.go", "	b, err := vfs.ReadFile(p.fs, p.path, progressMaxSize)\n",
 		"	b, err := vfs.ReadFile(p.fs, p.path, progressMaxSize)\n	if i := bytes.IndexByte(b, '\\n" +
@@ -117,7 +117,7 @@ var plantedBugs = []plantedBug{
 	// DeleteRecords.
 	{"does not follow after a deletion inside a batch", "log/internal/replica/append.go", "	if early.First < sourceStart ||",
 		"	if BUG {\n		return info, err\n	}\n	if early.First < sourceStart ||"},
-	{"forgets all leader epochs with deleted records", "log/internal/replica/start_offset.go", "	epochs.TruncateFromStart(offset)\n",
+	{"forgets all leader epochs with deleted records", "log/internal/replica/retention.go", "	epochs.TruncateFromStart(offset)\n",
 		"	if epochs.TruncateFromStart(offset); BUG {\n		epochs.Clear()\n	}\n"},
 
 	// Tiered storage: uploads, deletions and takeovers.
@@ -146,7 +146,7 @@ var plantedBugs = []plantedBug{
 		"	case b.Recovery != f.recovery && BUG:\n		return owned\n	case b.Recovery != f.recovery:\n"},
 	{"operators: a follower trusts its leader", "log/internal/replica/remote.go", "	_, remote := l.remotePart()\n	return unneeded,",
 		"	if BUG {\n		return unneeded, unneeded\n	}\n	_, remote := l.remotePart()\n	return unneeded,"},
-	{"operators: a new leader drops its short log", "log/internal/replica/set_aside.go", "|| l.IsFuture() {", "|| l.IsFuture() || BUG {"},
+	{"operators: a new leader drops its short log", "log/internal/replica/old_logs.go", "|| l.IsFuture() {", "|| l.IsFuture() || BUG {"},
 	{"operators: a consumer passes over a gap", "internal/node/tiering/read.go", "	if passed < r.localStart {", "	if passed < r.localStart && !BUG {"},
 
 	// A bucket that loses objects.
