@@ -151,7 +151,7 @@ func replaceSomeSegment(l *Log, r *rand.Rand) error {
 		for len(b) > 0 && err == nil {
 			var h protocol.RecordBatch
 			if h, err = protocol.ParseRecordBatch(b); err == nil {
-				err = c.Append(h.LastOffset(), h.MaxTimestamp, h.LastOffset(), b[:h.Size()])
+				err = c.AppendBatches(h.LastOffset(), b[:h.Size()])
 				b = b[h.Size():]
 			}
 		}

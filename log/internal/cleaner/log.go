@@ -93,7 +93,6 @@ type CleanedSegment interface {
 	Size() int64
 	// AppendBatches writes whole batches, which end at lastOffset, and updates the indexes. It does not retain batches.
 	AppendBatches(lastOffset int64, batches []byte) error
-	Append(lastOffset, _, _ int64, batches []byte) error // the same; only a test of package log still calls it
 	// Seal completes the indexes, syncs all files, and sets their modification time to modified.
 	Seal(modified time.Time) error
 	// Discard closes and deletes the files. It may be called at any time except after a successful ReplaceSegments.

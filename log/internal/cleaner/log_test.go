@@ -188,10 +188,6 @@ func (s *MemorySegment) AppendBatches(lastOffset int64, batches []byte) error {
 	return nil
 }
 
-func (s *MemorySegment) Append(lastOffset, _, _ int64, batches []byte) error {
-	return s.AppendBatches(lastOffset, batches)
-}
-
 func (s *MemorySegment) Seal(modified time.Time) error {
 	s.modified, s.sealed = modified, true
 	return nil
