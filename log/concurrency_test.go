@@ -82,7 +82,7 @@ func TestReadersNeverSeeHalfOfAnything(t *testing.T) {
 			start := l.LocalStartOffset()
 			offset := start + r.Int64N(max(1, l.LogEndOffset()-start))
 			checkRead(t, l, offset, 1+r.IntN(30_000), UpTo(r.IntN(3)), r.IntN(2) == 0)
-			if _, err := l.OffsetForTimestamp(time.Now().UnixMilli()-r.Int64N(100), UpToLogEnd); err != nil {
+			if _, err := offsetForTimestamp(l, time.Now().UnixMilli()-r.Int64N(100), UpToLogEnd); err != nil {
 				t.Error(err)
 			}
 			l.BytesFrom(offset, UpToHighWatermark)

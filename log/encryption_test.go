@@ -85,7 +85,7 @@ func TestEncryptedLogServesWhatAPlainOneStores(t *testing.T) {
 	if err != nil || !bytes.Equal(loaded, want) {
 		t.Errorf("EachBatch: %q, %v", loaded, err)
 	}
-	if found, err := l.OffsetForTimestamp(2001, UpToLogEnd); err != nil || found.Offset != 3 {
+	if found, err := offsetForTimestamp(l, 2001, UpToLogEnd); err != nil || found.Offset != 3 {
 		t.Errorf("by time: %+v, %v", found, err)
 	}
 }

@@ -19,7 +19,7 @@ func TestReadersWaitForTheSegmentThatReplacesAGoneOne(t *testing.T) {
 			return err
 		},
 		"search": func(l *Log) error {
-			_, err := l.OffsetForTimestamp(1, UpToLogEnd)
+			_, err := offsetForTimestamp(l, 1, UpToLogEnd)
 			return err
 		},
 		"flush": func(l *Log) error { return l.Flush() },

@@ -319,7 +319,7 @@ func TestAKillLosesNothingThatWasAppended(t *testing.T) {
 			}
 			l = m.Get(testPartition)
 			wantRange(t, readAll(t, l, 5000), 0, 120)
-			found, err := l.OffsetForTimestamp(30, UpToLogEnd)
+			found, err := offsetForTimestamp(l, 30, UpToLogEnd)
 			if err != nil || found.Offset != 59 {
 				t.Errorf("search by timestamp found %+v, %v", found, err)
 			}
@@ -423,4 +423,8 @@ func markAccepted(l *Log, from, to int64) error {
 
 func compactConfig() *Config {
 	return configWith(func(c *Config) { c.Compact, c.Delete = true, false })
+}
+
+func offsetForTimestamp(l *Log, timestamp int64, upTo UpTo) (TimestampOffset, error) {
+	return l.OffsetForClient(timestamp, upTo, l.Codecs(""))
 }

@@ -94,7 +94,7 @@ func (r *fullReplica) view(source *fullReplica) (view string, repairs int) {
 		offset = data.NextOffset
 	}
 	for timestamp := int64(2590); timestamp < 2660; timestamp += 10 {
-		found, err := r.OffsetForTimestamp(timestamp, UpToLogEnd)
+		found, err := offsetForTimestamp(r, timestamp, UpToLogEnd)
 		noError(r.t, err)
 		byTime = append(byTime, found.Offset)
 	}
@@ -327,7 +327,7 @@ func TestReaderGetsLostIndexesRebuilt(t *testing.T) {
 			}
 			m = testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys })
 			l = m.Get(testPartition)
-			found, err := l.OffsetForTimestamp(1000+count-1, UpToLogEnd)
+			found, err := offsetForTimestamp(l, 1000+count-1, UpToLogEnd)
 			if err != nil || found.Offset != count-1 || len(m.node.DoubtedSegments) != 1 {
 				t.Fatalf("without %s, the search finds %d, %v, and asks for %d rebuilds", suffix, found.Offset, err, len(m.node.DoubtedSegments))
 			}

@@ -445,7 +445,7 @@ func TestLostAndDamagedIndexesAreRebuilt(t *testing.T) {
 				l = m.Get(testPartition)
 				wantRange(t, readAll(t, l, 1000), 0, 120)
 				for i := range 60 {
-					found, err := l.OffsetForTimestamp(int64(i), UpToLogEnd)
+					found, err := offsetForTimestamp(l, int64(i), UpToLogEnd)
 					if want := int64(max(0, 2*i-1)); err != nil || found.Offset != want {
 						t.Fatalf("search for timestamp %d found %+v, %v, want %d", i, found, err, want)
 					}

@@ -44,7 +44,7 @@ func TestAReadWithoutADescriptorTakesNothingOffline(t *testing.T) {
 	if _, err := l.ReadLocal(0, 100, UpToLogEnd, true); !errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Errorf("a read: %v", err)
 	}
-	if _, err := l.OffsetForTimestamp(1000, UpToLogEnd); !errors.Is(err, protocol.ErrKafkaStorageError) {
+	if _, err := offsetForTimestamp(l, 1000, UpToLogEnd); !errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Errorf("a search: %v", err)
 	}
 	full.Store(false)

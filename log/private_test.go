@@ -1,8 +1,11 @@
 package log
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 )
 
 // The tests of this package run all parts of a log together. A few of them look at a field of a part, or set up a state that only a slow
@@ -21,4 +24,18 @@ func privateField(v any, path string) reflect.Value {
 func private[T any](v any, path string) *T {
 	field := privateField(v, path)
 	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface().(*T)
+}
+
+// describeProducers lists the epoch and the remembered batches of each producer.
+func describeProducers(m *producer.StateManager) (text string) {
+	for _, active := range m.ActiveProducers() {
+		p := privateField(m, "table.producers").MapIndex(reflect.ValueOf(active.ProducerID)).Elem()
+		text += fmt.Sprint(active.ProducerID, " epoch ", active.ProducerEpoch, ":")
+		batches, oldest := p.FieldByName("batches"), int(p.FieldByName("oldestBatch").Uint())
+		for i := range int(p.FieldByName("batchCount").Uint()) {
+			text += fmt.Sprint(" ", batches.Index((oldest+i)%batches.Len()))
+		}
+		text += "\n"
+	}
+	return text
 }

@@ -81,7 +81,7 @@ func TestProducersAreTheSameAfterAStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return p.String()
+		return describeProducers(p)
 	}
 	for range 20 {
 		dir := t.TempDir()

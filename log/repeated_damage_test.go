@@ -292,7 +292,7 @@ func TestTruncationNeedsNoIndexFiles(t *testing.T) {
 	r.add(batches[3])
 	r.add(batches[4])
 	wantRange(t, readAll(t, r.Log, 1), 0, 5)
-	if found, err := r.OffsetForTimestamp(1001, UpToLogEnd); err != nil || found.Offset != 1 {
+	if found, err := offsetForTimestamp(r, 1001, UpToLogEnd); err != nil || found.Offset != 1 {
 		t.Errorf("a search by time finds %+v, %v", found, err)
 	}
 }
@@ -377,7 +377,9 @@ func TestOffsetsThatAreIntactAgainLeaveNoBadBytes(t *testing.T) {
 		batches := plainBatches(t, 18)
 		r := newRepairedReplica(t, false, batches...)
 		mustClose(t, managerOf(r.Log))
-		r.rewrite(5, func(b []byte) []byte { return slices.Insert(b, len(slices.Concat(batches[5:offset]...)), batches[0][:20]...) })
+		r.rewrite(5, func(b []byte) []byte {
+			return slices.Insert(b, len(slices.Concat(batches[5:offset]...)), batches[0][:20]...)
+		})
 		r.start(r.fsys.disk, "boot-1")
 		noError(t, filesOf(r.Log).AddDamage(Damage{From: 8, To: 10, Cause: "a test"}))
 		_, err := r.Salvage(OffsetRange{From: 8, To: 10})

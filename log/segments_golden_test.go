@@ -131,7 +131,7 @@ func (r *segmentsReplay) do(what string, args []string) string {
 		_, err := r.log.DeleteRecordsTo(r.number(args[0]))
 		r.must(err)
 	case "time":
-		found, err := r.log.OffsetForTimestamp(r.number(args[0]), UpToLogEnd)
+		found, err := offsetForTimestamp(r.log, r.number(args[0]), UpToLogEnd)
 		r.must(err)
 		if found.Offset < 0 {
 			return "none"

@@ -83,11 +83,11 @@ func TestTimeIndexIsCheckedAgainstTheBatches(t *testing.T) {
 				l.SetConfig(cfg)
 				producersOf(l).SetHighWatermark(60)
 				for _, i := range []int64{0, 17, 30, 31, 59} {
-					if found, err := l.OffsetForTimestamp(start+i*1000, UpToLogEnd); err != nil || found.Offset != i {
+					if found, err := offsetForTimestamp(l, start+i*1000, UpToLogEnd); err != nil || found.Offset != i {
 						t.Errorf("clean %v: the record of second %d is found at %d: %v", clean, i, found.Offset, err)
 					}
 				}
-				if found, err := l.OffsetForTimestamp(TimestampMax, UpToLogEnd); err != nil || found.Offset != 59 {
+				if found, err := offsetForTimestamp(l, TimestampMax, UpToLogEnd); err != nil || found.Offset != 59 {
 					t.Errorf("clean %v: the newest record is found at %d: %v", clean, found.Offset, err)
 				}
 				if n, err := l.DeleteOldSegments(); n != 0 || err != nil {
@@ -131,11 +131,11 @@ func TestTheLargestTimestampOutlivesAKillThatTheTimeIndexDoesNot(t *testing.T) {
 			l.RaiseHighWatermark(400, l.LeaderEpoch())
 			check := func(when string) {
 				t.Helper()
-				found, err := l.OffsetForTimestamp(c.asked, UpToHighWatermark)
+				found, err := offsetForTimestamp(l, c.asked, UpToHighWatermark)
 				if err != nil || found.Offset != c.want {
 					t.Errorf("%s: offset %d for timestamp %d instead of %d, %v", when, found.Offset, c.asked, c.want, err)
 				}
-				newest, err := l.OffsetForTimestamp(TimestampMax, UpToHighWatermark)
+				newest, err := offsetForTimestamp(l, TimestampMax, UpToHighWatermark)
 				if err != nil || newest.Offset != c.want {
 					t.Errorf("%s: offset %d has the largest timestamp instead of %d, %v", when, newest.Offset, c.want, err)
 				}
@@ -177,7 +177,7 @@ func TestATimeIndexIsBuiltAnewWithAnUnsoundOffsetIndex(t *testing.T) {
 		m = testManager(t, dir, nil)
 		l = m.Get(testPartition)
 		l.RaiseHighWatermark(50, l.LeaderEpoch())
-		found, err := l.OffsetForTimestamp(5000, UpToHighWatermark)
+		found, err := offsetForTimestamp(l, 5000, UpToHighWatermark)
 		if err != nil || found.Offset != 0 {
 			t.Errorf("start %d: offset %d for the largest timestamp, %v", start, found.Offset, err)
 		}

@@ -298,7 +298,7 @@ func TestReadDuringTruncationTakesNothingOffline(t *testing.T) {
 	before := func(op string) {
 		switch {
 		case op == "truncate" && state.CompareAndSwap(truncating, reading):
-			filesOf(l).Segments().Active().Open.Load().Indexes.Load().Offsets.ResetCache() // the truncation has filled it
+			private[index.Cache](filesOf(l).Segments().Active().Open.Load().Indexes.Load().Offsets, "cache").Reset() // the truncation has filled it
 			go func() {
 				data, err := l.ReadLocal(1, 1000, UpToLogEnd, true)
 				data.Region.Release()

@@ -109,7 +109,7 @@ func TestEpochFileIsWrittenOnlyWhenItChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Flush(vfs.OS{}, dir); err != nil {
+	if err := c.Write(vfs.OS{}, dir, true); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -117,21 +117,21 @@ func TestEpochFileIsWrittenOnlyWhenItChanges(t *testing.T) {
 	}
 	c.Assign(0, 0)
 	c.Assign(4, 17)
-	if err := c.Flush(vfs.OS{}, dir); err != nil {
+	if err := c.Write(vfs.OS{}, dir, true); err != nil {
 		t.Fatal(err)
 	}
 	if b, _ := os.ReadFile(path); string(b) != "0\n3\n0 0\n4 17\n4 9000000000064831699\n" {
 		t.Errorf("file is %q", b)
 	}
 	os.Remove(path)
-	if err := c.Flush(vfs.OS{}, dir); err != nil {
+	if err := c.Write(vfs.OS{}, dir, true); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Error("written again though nothing changed")
 	}
 	c.Clear()
-	if err := c.Flush(vfs.OS{}, dir); err != nil {
+	if err := c.Write(vfs.OS{}, dir, true); err != nil {
 		t.Fatal(err)
 	}
 	if b, _ := os.ReadFile(path); string(b) != "0\n0\n" {

@@ -5,7 +5,6 @@ import (
 	"hash/crc32"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -24,7 +23,7 @@ type EpochEntry struct {
 // EpochCache records the offset at which each leader epoch of a partition began. Both epochs and offsets are
 // strictly increasing. A follower uses it to find where its log diverges from the leader's (KIP-101).
 //
-// Reading takes no lock. The methods that change the cache are called with the log's lock held. [EpochCache.Flush]
+// Reading takes no lock. The methods that change the cache are called with the log's lock held. [EpochCache.Write]
 // writes the file and does not need that lock. The file only needs to be current up to the recovery point,
 // because recovery reads later epochs from the batch headers.
 type EpochCache struct {
@@ -116,20 +115,14 @@ func ParseEpochs(b []byte) ([]EpochEntry, error) {
 
 // AppendEpochs appends the contents of a file of leader epochs to dst. It adds no checksum.
 func AppendEpochs(dst []byte, entries []EpochEntry) []byte {
-	dst = appendCheckpointHeader(dst, len(entries))
+	dst = fmt.Appendf(dst, "%d\n%d\n", checkpointVersion, len(entries))
 	for _, e := range entries {
-		dst = strconv.AppendInt(dst, int64(e.Epoch), 10)
-		dst = append(dst, ' ')
-		dst = strconv.AppendInt(dst, e.StartOffset, 10)
-		dst = append(dst, '\n')
+		dst = fmt.Appendf(dst, "%d %d\n", e.Epoch, e.StartOffset)
 	}
 	return dst
 }
 
-// Flush writes the file in dir if it is not up to date, and waits for the disk.
-func (c *EpochCache) Flush(fsys vfs.FS, dir string) error { return c.Write(fsys, dir, true) }
-
-// Write is like Flush, but syncs the file only if sync is true. Without the sync, a power cut can leave an empty file until the
+// Write writes the file in dir if it is not up to date. Unless sync is set, a power cut can leave an empty file until the
 // caller has synced the whole file system.
 func (c *EpochCache) Write(fsys vfs.FS, dir string, sync bool) error {
 	c.flushMu.Lock()

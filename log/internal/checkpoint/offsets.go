@@ -148,7 +148,7 @@ func ParseOffsets(b []byte) ([]PartitionOffset, error) {
 
 // AppendOffsets appends the contents of a checkpoint file to dst.
 func AppendOffsets(dst []byte, entries []PartitionOffset) []byte {
-	dst = appendCheckpointHeader(dst, len(entries))
+	dst = fmt.Appendf(dst, "%d\n%d\n", checkpointVersion, len(entries))
 	for i := range entries {
 		e := &entries[i]
 		dst = append(dst, e.Partition.Topic...)
@@ -168,13 +168,6 @@ func readCheckpointFile(fsys vfs.FS, path string) ([]byte, error) {
 		return nil, fmt.Errorf("read checkpoint: %w", err)
 	}
 	return b, nil
-}
-
-func appendCheckpointHeader(dst []byte, count int) []byte {
-	dst = strconv.AppendInt(dst, checkpointVersion, 10)
-	dst = append(dst, '\n')
-	dst = strconv.AppendInt(dst, int64(count), 10)
-	return append(dst, '\n')
 }
 
 // parseCheckpoint reads the version and count of a checkpoint file and passes the fields of each further line to entry.
@@ -201,10 +194,10 @@ func parseCheckpoint(b []byte, fieldCount int, entry func(fields [][]byte) error
 		return fmt.Errorf("%w: line 2: %.40q is not a number of entries", ErrCorrupt, line)
 	}
 	read := int64(0)
-	fields := make([][]byte, 0, 4)
 	for ; len(rest) > 0; read++ {
 		line, rest = splitLine(rest)
-		if fields = splitBlanks(fields[:0], line); len(fields) != fieldCount {
+		fields := bytes.Fields(line)
+		if len(fields) != fieldCount || len(bytes.TrimSpace(line)) < len(line) {
 			return fmt.Errorf("%w: line %d: %.300q does not have %d fields", ErrCorrupt, read+3, line, fieldCount)
 		}
 		if err := entry(fields); err != nil {
@@ -221,25 +214,6 @@ func parseCheckpoint(b []byte, fieldCount int, entry func(fields [][]byte) error
 func splitLine(b []byte) (line, rest []byte) {
 	line, rest, _ = bytes.Cut(b, []byte{'\n'})
 	return bytes.TrimSuffix(line, []byte{'\r'}), rest
-}
-
-// splitBlanks splits line at spaces and tabs and appends the parts to fields. Unlike bytes.Fields, it returns empty fields
-// for leading and trailing blanks. It stops when there are more parts than fields has capacity for.
-func splitBlanks(fields [][]byte, line []byte) [][]byte {
-	start := 0
-	for i := 0; i <= len(line); i++ {
-		if i < len(line) && line[i] != ' ' && line[i] != '\t' {
-			continue
-		}
-		if i > start || i == len(line) || start == 0 {
-			if len(fields) == cap(fields) {
-				return append(fields, nil) // too many fields; the caller detects this by the length
-			}
-			fields = append(fields, line[start:i])
-		}
-		start = i + 1
-	}
-	return fields
 }
 
 // parseInt reads a whole decimal number; it allocates only for an error.

@@ -113,5 +113,5 @@ func (st *State) writeEpochsIfLagging() error {
 	if c == nil || st.Files.Failure.Load() != nil || c.UnwrittenCount() <= datadir.ProgressEpochs/2 {
 		return nil
 	}
-	return c.Flush(st.Files.FS, st.Files.Dir())
+	return c.Write(st.Files.FS, st.Files.Dir(), true)
 }

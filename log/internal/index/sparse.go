@@ -86,18 +86,9 @@ func newLastEntries(base, capacity int, entries []Entry) *lastEntries {
 	return t
 }
 
-func newSparseIndex(fsys vfs.FS, path string, entrySize int) *Sparse {
-	x := &Sparse{fs: fsys, entrySize: entrySize}
-	x.SetPath(path)
-	return x
-}
-
 // WriteAfter sets the order in which a segment's two indexes are written: from now on, x.Write calls other.Write first. So after a crash of
 // the process, the other index's file covers at least the same batches as this index's file.
 func (x *Sparse) WriteAfter(other *Sparse) { x.before = other }
-
-// ResetCache forgets what lookups have read from the file.
-func (x *Sparse) ResetCache() { x.cache.Reset() }
 
 // SetPath is called when the file has been renamed.
 func (x *Sparse) SetPath(path string) { x.path.Store(&path) }
@@ -112,7 +103,7 @@ func OpenSparse(fsys vfs.FS, path string, entrySize int) (*Sparse, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // read only
-	x := newSparseIndex(fsys, path, entrySize)
+	x := EmptySparse(fsys, path, entrySize)
 	count, err := indexFileCount(f, entrySize)
 	if err == nil {
 		err = x.reload(f, count)
@@ -125,7 +116,7 @@ func OpenSparse(fsys vfs.FS, path string, entrySize int) (*Sparse, error) {
 
 // TruncateAndOpen truncates an index file after its first count entries and opens it.
 func TruncateAndOpen(fsys vfs.FS, path string, entrySize, count int) (*Sparse, error) {
-	x := newSparseIndex(fsys, path, entrySize)
+	x := EmptySparse(fsys, path, entrySize)
 	f, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, err
@@ -139,7 +130,8 @@ func TruncateAndOpen(fsys vfs.FS, path string, entrySize, count int) (*Sparse, e
 
 // EmptySparse returns an index whose file does not exist yet.
 func EmptySparse(fsys vfs.FS, path string, entrySize int) *Sparse {
-	x := newSparseIndex(fsys, path, entrySize)
+	x := &Sparse{fs: fsys, entrySize: entrySize}
+	x.SetPath(path)
 	x.last.Store(newLastEntries(0, 0, nil))
 	return x
 }
@@ -412,18 +404,14 @@ func readIndexPiece(fsys vfs.FS, path string, entrySize, count int, target int64
 		}
 	}
 	// Find the last piece whose first entry is not above target.
-	low, high := 0, (count+pieceSize-1)/pieceSize // the result lies in [low, high)
 	var b [TimeEntrySize]byte
-	for high-low > 1 {
-		mid := int(uint(low+high) / 2)
-		if _, err := f.ReadAt(b[:entrySize], int64(mid)*pieceSize*int64(entrySize)); err != nil {
-			return nil, err
-		}
-		if isEntryAbove(parseIndexEntry(b[:], entrySize), target, byValue) {
-			high = mid
-		} else {
-			low = mid
-		}
+	low := sort.Search((count-1)/pieceSize, func(before int) bool {
+		_, readErr := f.ReadAt(b[:entrySize], int64(before+1)*pieceSize*int64(entrySize))
+		err = cmp.Or(err, readErr)
+		return err != nil || isEntryAbove(parseIndexEntry(b[:], entrySize), target, byValue)
+	})
+	if err != nil {
+		return nil, err
 	}
 	p := &indexPiece{base: low * pieceSize}
 	if p.entries, err = readIndexEntries(f, entrySize, p.base, min(count, p.base+pieceSize+1)); err != nil {

@@ -2,7 +2,12 @@
 // and then drops the records that it shows to be outdated. A Map is not safe for concurrent use.
 package offsetmap
 
-import "math/bits"
+import (
+	"encoding/binary"
+	"math/bits"
+
+	"github.com/dchest/siphash"
+)
 
 // Map knows the newest offset of each key in the dirty part of a log.
 //
@@ -10,7 +15,7 @@ import "math/bits"
 // and growing needs only a little extra memory at a time. The total never exceeds the configured limit. Keys are stored as
 // 128-bit hashes, so an entry takes 24 bytes including its offset.
 type Map struct {
-	hasher       keyHasher
+	seed         [16]byte
 	maxKeys      int // number of slots times the load factor, as in Apache Kafka
 	maxPartSlots int
 	keyCount     int
@@ -43,11 +48,21 @@ type offsetMapSlot struct {
 func New(maxSize int64, loadFactor float64, seed [16]byte) *Map {
 	partSlots := int(max(maxSize/SlotSize/offsetMapParts, 2))
 	return &Map{
-		hasher:       newKeyHasher(seed),
+		seed:         seed,
 		maxPartSlots: partSlots,
 		maxKeys:      max(int(float64(partSlots*offsetMapParts)*loadFactor), 1),
 		latestOffset: -1,
 	}
+}
+
+// keyHash is the hash by which compaction identifies a record key.
+type keyHash struct{ hi, lo uint64 }
+
+// hashOf computes SipHash-2-4, whose collisions cannot be found without the seed. Compaction treats two keys with the same hash as one, and
+// drops the older record, so a producer must not be able to construct such a pair. With MD5, which Apache Kafka uses, it can.
+func (m *Map) hashOf(key []byte) (h keyHash) {
+	h.lo, h.hi = siphash.Hash128(binary.LittleEndian.Uint64(m.seed[:8]), binary.LittleEndian.Uint64(m.seed[8:]), key)
+	return h
 }
 
 // Put records that key occurs at offset. Offsets must be passed in increasing order. If the map is full, Put records
@@ -56,7 +71,7 @@ func (m *Map) Put(key []byte, offset int64) bool {
 	if m.keyCount >= m.maxKeys {
 		return false // even if the key is already in the map, as in Apache Kafka
 	}
-	hash := m.hasher.sum(key)
+	hash := m.hashOf(key)
 	part := &m.parts[hash.hi>>(64-offsetMapPartBits)]
 	if len(part.slots) == 0 || part.keyCount >= len(part.slots)-len(part.slots)/8 {
 		part.grow(m.maxPartSlots)
@@ -78,7 +93,7 @@ func (m *Map) Put(key []byte, offset int64) bool {
 
 // Get returns the newest offset of the key, or -1.
 func (m *Map) Get(key []byte) int64 {
-	hash := m.hasher.sum(key)
+	hash := m.hashOf(key)
 	part := &m.parts[hash.hi>>(64-offsetMapPartBits)]
 	if len(part.slots) == 0 {
 		return -1

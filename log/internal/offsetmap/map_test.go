@@ -14,14 +14,14 @@ func TestKeyHashIsSipHash(t *testing.T) {
 	for i := range seed {
 		seed[i] = byte(i)
 	}
-	hasher := newKeyHasher(seed)
+	m := New(1<<20, 0.9, seed)
 	for input, want := range map[string]string{
 		"":     "a3817f04ba25a8e66df67214c7550293",
 		"00":   "da87c1d86b99af44347659119b22fc45",
 		"0001": "8177228da4a45dc7fca38bdef60affe4",
 	} {
 		b, _ := hex.DecodeString(input)
-		h := hasher.sum(b)
+		h := m.hashOf(b)
 		var got [16]byte
 		for i := range 8 {
 			got[i], got[8+i] = byte(h.lo>>(8*i)), byte(h.hi>>(8*i))

@@ -48,49 +48,28 @@ func (m *StateManager) RecallBatches(scan func(see func(*protocol.RecordBatch)) 
 	if m.ProducerCount() == 0 {
 		return nil
 	}
-	r := &recentBatchCollector{of: m.table, seen: make(map[int64]*producer)}
-	if err := scan(r.addBatch); err != nil {
+	known, seen := m.table.producers, map[int64]*producer{}
+	err := scan(func(h *protocol.RecordBatch) {
+		k := known[h.ProducerID]
+		if !h.HasProducerID() || h.IsControl() || k == nil || k.epoch != h.ProducerEpoch || k.batchCount != 1 || h.LastOffset() > k.lastDataOffset() {
+			return
+		}
+		// If a batch does not continue the sequence, the earlier ones cannot be among the producer's last batches.
+		if p := seen[h.ProducerID]; p == nil || protocol.IncrementSequence(p.lastSequence(), 1) != h.BaseSequence {
+			seen[h.ProducerID] = new(producer)
+		}
+		seen[h.ProducerID].addBatch(metadataOf(h))
+	})
+	if err != nil {
 		return err
 	}
-	r.applyToProducers()
-	return nil
-}
-
-// recentBatchCollector gathers the last batches of the producers in a snapshot.
-type recentBatchCollector struct {
-	of   *producerTable
-	seen map[int64]*producer
-}
-
-// addBatch adds a batch to those gathered for its producer, which are kept in sequence order. If the batch does not continue
-// the sequence, the earlier batches are dropped, because they cannot be among the producer's last ones.
-func (r *recentBatchCollector) addBatch(h *protocol.RecordBatch) {
-	if !h.HasProducerID() || h.IsControl() {
-		return
-	}
-	known := r.of.producers[h.ProducerID]
-	if known == nil || known.epoch != h.ProducerEpoch || known.batchCount != 1 || h.LastOffset() > known.lastDataOffset() {
-		return
-	}
-	p := r.seen[h.ProducerID]
-	if p == nil {
-		p = new(producer)
-		r.seen[h.ProducerID] = p
-	}
-	if p.batchCount > 0 && protocol.IncrementSequence(p.lastSequence(), 1) != h.BaseSequence {
-		p.batchCount, p.oldestBatch = 0, 0
-	}
-	p.addBatch(metadataOf(h))
-}
-
-// applyToProducers gives each producer the gathered batches, if the last of them is the batch that the snapshot has.
-func (r *recentBatchCollector) applyToProducers() {
-	for id, p := range r.seen {
-		known := r.of.producers[id]
+	// A producer gets the gathered batches only if the last of them is the one that the snapshot has.
+	for id, p := range seen {
 		last, _ := p.lastBatch()
-		is, _ := known.lastBatch()
+		is, _ := known[id].lastBatch()
 		if last.lastOffset == is.lastOffset && last.lastSequence == is.lastSequence && last.offsetDelta == is.offsetDelta {
-			known.batches, known.batchCount, known.oldestBatch = p.batches, p.batchCount, p.oldestBatch
+			known[id].batches, known[id].batchCount, known[id].oldestBatch = p.batches, p.batchCount, p.oldestBatch
 		}
 	}
+	return nil
 }

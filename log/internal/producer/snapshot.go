@@ -21,25 +21,16 @@ const SnapshotSuffix = ".snapshot"
 // ErrCorruptSnapshot says that a producer snapshot file cannot be read.
 var ErrCorruptSnapshot = errors.New("producer snapshot is corrupt")
 
-// SnapshotEntry is one producer in a snapshot file, 46 bytes:
-//
-//	 0 producer id          8
-//	 8 producer epoch       2
-//	10 last sequence        4   -1 if no data batch is known
-//	14 last offset          8   -1 if no data batch is known
-//	22 offset delta         4   last offset minus first offset of the last batch
-//	26 timestamp            8
-//	34 coordinator epoch    4
-//	38 txn first offset     8   -1 if no transaction is open
+// SnapshotEntry is one producer in a snapshot file, which has exactly these fields, in this order and in big-endian.
 type SnapshotEntry struct {
 	ProducerID       int64
 	ProducerEpoch    int16
-	LastSequence     int32
-	LastOffset       int64
-	OffsetDelta      int32
+	LastSequence     int32 // -1 if no data batch is known
+	LastOffset       int64 // -1 if no data batch is known
+	OffsetDelta      int32 // last offset minus first offset of the last batch
 	Timestamp        int64
 	CoordinatorEpoch int32
-	TxnFirstOffset   int64
+	TxnFirstOffset   int64 // -1 if no transaction is open
 }
 
 // SnapshotEntrySize is the size of a [SnapshotEntry] in the file.
@@ -90,20 +81,8 @@ func ParseSnapshot(b []byte) ([]SnapshotEntry, error) {
 		return nil, fmt.Errorf("%w: %d entries in %d bytes", ErrCorruptSnapshot, count, len(b))
 	}
 	entries := make([]SnapshotEntry, count)
-	for i := range entries {
-		e := b[snapshotEntriesPos+i*SnapshotEntrySize:]
-		entries[i] = SnapshotEntry{
-			ProducerID:       int64(be.Uint64(e)),
-			ProducerEpoch:    int16(be.Uint16(e[8:])),
-			LastSequence:     int32(be.Uint32(e[10:])),
-			LastOffset:       int64(be.Uint64(e[14:])),
-			OffsetDelta:      int32(be.Uint32(e[22:])),
-			Timestamp:        int64(be.Uint64(e[26:])),
-			CoordinatorEpoch: int32(be.Uint32(e[34:])),
-			TxnFirstOffset:   int64(be.Uint64(e[38:])),
-		}
-	}
-	return entries, nil
+	_, err := binary.Decode(b[snapshotEntriesPos:], be, entries)
+	return entries, err
 }
 
 // AppendSnapshot appends the contents of a snapshot file to dst.
@@ -114,17 +93,7 @@ func AppendSnapshot(dst []byte, entries []SnapshotEntry) []byte {
 	dst = be.AppendUint16(dst, snapshotVersion)
 	dst = be.AppendUint32(dst, 0) // placeholder for the checksum, filled in below
 	dst = be.AppendUint32(dst, uint32(len(entries)))
-	for i := range entries {
-		e := &entries[i]
-		dst = be.AppendUint64(dst, uint64(e.ProducerID))
-		dst = be.AppendUint16(dst, uint16(e.ProducerEpoch))
-		dst = be.AppendUint32(dst, uint32(e.LastSequence))
-		dst = be.AppendUint64(dst, uint64(e.LastOffset))
-		dst = be.AppendUint32(dst, uint32(e.OffsetDelta))
-		dst = be.AppendUint64(dst, uint64(e.Timestamp))
-		dst = be.AppendUint32(dst, uint32(e.CoordinatorEpoch))
-		dst = be.AppendUint64(dst, uint64(e.TxnFirstOffset))
-	}
+	dst, _ = binary.Append(dst, be, entries) // cannot fail: all fields have a fixed size
 	be.PutUint32(dst[start+snapshotCRCPos:], crc32.Checksum(dst[start+snapshotCountPos:], castagnoliTable))
 	return dst
 }

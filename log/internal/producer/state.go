@@ -2,11 +2,8 @@ package producer
 
 import (
 	"cmp"
-	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -686,21 +683,4 @@ func (m *StateManager) HasOpenTransaction(producerID int64, epoch int16) bool {
 	}
 	p := m.table.producers[producerID]
 	return p != nil && p.txnFirstOffset >= 0 && p.epoch == epoch
-}
-
-// String describes the epoch and the remembered batches of each producer, for tests and debugging.
-func (m *StateManager) String() string {
-	if m.table == nil {
-		return ""
-	}
-	var b strings.Builder
-	for _, id := range slices.Sorted(maps.Keys(m.table.producers)) {
-		state := m.table.producers[id]
-		fmt.Fprint(&b, id, " epoch ", state.epoch, ":")
-		for i := range int(state.batchCount) {
-			fmt.Fprint(&b, " ", state.batch(i))
-		}
-		fmt.Fprintln(&b)
-	}
-	return b.String()
 }

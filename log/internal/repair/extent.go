@@ -32,15 +32,7 @@ func (r *replacement) verifyNeighbors() error {
 		if offset < r.Files.LocalStartOffset() || offset >= r.Files.LogEndOffset() {
 			continue
 		}
-		v, err := r.Files.OpenVerifier(segments.From(offset)[0])
-		if err != nil {
-			return err
-		}
-		if err = v.SeekOffset(offset); err == nil {
-			_, err = v.Advance(offset)
-		}
-		v.Close()
-		if err != nil && !errors.Is(err, segment.ErrDamaged) {
+		if err := r.Files.VerifyBatchAt(segments.From(offset)[0], offset); err != nil && !errors.Is(err, segment.ErrDamaged) {
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Special timestamp values for [Log.OffsetForTimestamp].
+// Special timestamp values for [Log.OffsetForClient].
 const (
 	TimestampLatest                int64 = -1
 	TimestampEarliest              int64 = -2
@@ -20,13 +20,8 @@ const (
 	TimestampEarliestPendingUpload int64 = -6 // KIP-1023; finds no offset without tiered storage
 )
 
-// OffsetForTimestamp finds the first record whose timestamp is at or after timestamp and whose offset is below the limit
+// offsetForTimestamp finds the first local record whose timestamp is at or after timestamp and whose offset is below the limit
 // that upTo selects. It also handles the special values such as TimestampLatest. If there is no match, Offset is -1.
-func (l *Log) OffsetForTimestamp(timestamp int64, upTo segment.UpTo) (segment.TimestampOffset, error) {
-	return l.offsetForTimestamp(timestamp, upTo, l.Codecs(""))
-}
-
-// offsetForTimestamp is OffsetForTimestamp for a client, whose batches are read and decompressed within the bound of codecs.
 func (l *Log) offsetForTimestamp(timestamp int64, upTo segment.UpTo, codecs protocol.CodecUser) (segment.TimestampOffset, error) {
 	none := segment.NoTimestampOffset
 	if err := l.Err(); err != nil {
@@ -75,7 +70,7 @@ func (l *Log) checkNoDamageBefore(offset, limit int64, isForMax bool) error {
 	return l.files.DamageErrorIn(0, limit)
 }
 
-// OffsetForClient is [Log.OffsetForTimestamp] for all offsets from [Log.LogStartOffset] on. The error may be a [PendingError]. The
+// OffsetForClient is [Log.offsetForTimestamp] for all offsets from [Log.LogStartOffset] on. The error may be a [PendingError]. The
 // argument codecs names the principal, and bounds the memory of the batches that the search reads; see [Log.Codecs].
 func (l *Log) OffsetForClient(timestamp int64, upTo segment.UpTo, codecs protocol.CodecUser) (segment.TimestampOffset, error) {
 	// The log comes first: records that leave it during the search are then below localStart.

@@ -96,11 +96,6 @@ func (c *Cleaned) AppendAbortedTxn(t index.AbortedTxn) error {
 	return nil
 }
 
-// Append is [Cleaned.AppendBatches]. It takes the timestamps from the batches.
-func (c *Cleaned) Append(lastOffset, _, _ int64, batches []byte) error {
-	return c.AppendBatches(lastOffset, batches)
-}
-
 // AppendBatches writes and indexes whole batches, the last of which ends at lastOffset.
 func (c *Cleaned) AppendBatches(lastOffset int64, batches []byte) error {
 	s := c.Segment

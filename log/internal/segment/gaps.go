@@ -60,16 +60,7 @@ func (set *Set) AllowGapsBelow(offset int64) {
 func (set *Set) AllowCompactionBelow(offset int64) error {
 	segments := set.Segments().From(set.DenseOffset())
 	for i := 0; i+1 < len(segments) && segments[i+1].BaseOffset <= offset; i++ {
-		v, err := set.OpenVerifier(segments[i])
-		if err != nil {
-			return err
-		}
-		last := max(v.endOffset-1, set.LocalStartOffset())
-		if err = v.SeekOffset(last); err == nil {
-			_, err = v.Advance(last)
-		}
-		v.Close()
-		if err != nil {
+		if err := set.VerifyBatchAt(segments[i], max(segments[i+1].BaseOffset-1, set.LocalStartOffset())); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,13 @@ func (r *Region) File() *os.File {
 
 // ReadAt reads len(p) bytes from off bytes into the region, as io.ReaderAt does.
 func (r *Region) ReadAt(p []byte, off int64) (int, error) {
-	n, err := r.file.readRange(p, r.pos, r.size, off)
+	if off >= r.size {
+		return 0, io.EOF
+	}
+	n, err := io.NewSectionReader(r.file.Raw, r.pos, r.size).ReadAt(p, off)
+	if errors.Is(err, io.EOF) && off+int64(n) < r.size {
+		err = io.ErrUnexpectedEOF // the file is shorter than the region
+	}
 	return n, r.distrustOnFailure(err)
 }
 
@@ -131,27 +137,6 @@ func (o *OpenFile) releaseChecked() error {
 
 // ErrShortRegion says that a read has reached the end of a segment's file too early.
 var ErrShortRegion = errors.New("the file is shorter than its batches")
-
-// readRange implements io.ReaderAt for the size bytes of the file that begin at pos. off is relative to pos.
-func (o *OpenFile) readRange(p []byte, pos, size, off int64) (int, error) {
-	if off >= size {
-		return 0, io.EOF
-	}
-	whole := true
-	if int64(len(p)) > size-off {
-		p, whole = p[:size-off], false
-	}
-	n, err := o.Raw.ReadAt(p, pos+off)
-	switch {
-	case n == len(p) && whole:
-		return n, nil
-	case n == len(p), err == nil:
-		return n, io.EOF
-	case errors.Is(err, io.EOF):
-		return n, io.ErrUnexpectedEOF
-	}
-	return n, err
-}
 
 // AppendRange appends the size bytes at pos to dst. It needs no system call if the in-memory copy of the file's end contains
 // them.

@@ -210,12 +210,9 @@ func (set *Set) boundsOf(s *Segment) (size, endOffset int64, isActive bool, _ er
 
 // IsSegmentGone reports whether a segment no longer belongs to the log, or is about to be replaced.
 func (set *Set) IsSegmentGone(s *Segment) bool {
-	if s.Gone.Load() {
-		return true
-	}
 	segments := set.Segments()
 	i := segments.Floor(s.BaseOffset)
-	return i < 0 || segments[i] != s
+	return i < 0 || segments[i] != s || s.Gone.Load()
 }
 
 // IsEmpty reports whether there is nothing to delete.

@@ -110,6 +110,16 @@ func (set *Set) scanIntactRange(s *Segment, r OffsetRange, see func(*Segment, *S
 	}
 }
 
+// VerifyBatchAt verifies the batch of a segment that has offset, and lists any damage there.
+func (set *Set) VerifyBatchAt(s *Segment, offset int64) error {
+	v, err := set.OpenVerifierAt(s, offset)
+	if err == nil {
+		_, err = v.Advance(offset)
+		v.Close()
+	}
+	return err
+}
+
 // FindDamageFromLocked verifies the log from offset to its end, and lists the damage.
 func (set *Set) FindDamageFromLocked(offset int64) error {
 	for _, s := range set.Segments().From(offset) {
