@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/log/internal/durable"
-	"github.com/barnabas-broker/barnabas/log/internal/replay"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 )
 
@@ -96,7 +95,7 @@ func TestFlushBesideSyncOfDirectoryMakesNamesDurable(t *testing.T) {
 			must(l.Flush())
 			mustAppend(t, l, testBatch(t, 1, 100, 1))
 			abort := func() {
-				must((*replay.ActiveTxnAppender)(producersOf(l)).AppendAbortedTxn(AbortedTxn{FirstOffset: 1, LastOffset: 1}))
+				must(producersOf(l).AppendAbortedTxn(AbortedTxn{FirstOffset: 1, LastOffset: 1}))
 			}
 			durable := false
 			flush := func() {

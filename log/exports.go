@@ -33,7 +33,6 @@ type (
 	ActiveProducer        = producer.Active
 	AppendOrigin          = producer.Origin
 	MirroredRange         = producer.MirroredRange
-	ProducerSnapshotEntry = producer.SnapshotEntry
 	ProducerStateConfig   = producer.Config
 	Copy                  = repair.Copy
 	CopyReader            = repair.CopyReader
@@ -81,7 +80,6 @@ const (
 	JournalDirName                 = journal.DirName
 	OriginClient                   = producer.OriginClient
 	OriginCoordinator              = producer.OriginCoordinator
-	OriginReplication              = producer.OriginReplication
 	Aborted                        = repair.Aborted
 	Committed                      = repair.Committed
 	UnknownOutcome                 = repair.UnknownOutcome

@@ -94,7 +94,7 @@ func (r *fullReplica) view(source *fullReplica) (view string, repairs int) {
 		offset = data.NextOffset
 	}
 	for timestamp := int64(2590); timestamp < 2660; timestamp += 10 {
-		found, err := offsetForTimestamp(r, timestamp, UpToLogEnd)
+		found, err := offsetForTimestamp(r.Log, timestamp, UpToLogEnd)
 		noError(r.t, err)
 		byTime = append(byTime, found.Offset)
 	}

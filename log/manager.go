@@ -349,15 +349,11 @@ func (m *Manager) Close(ctx context.Context) error {
 	m.cancel()
 	m.env.Background.Wait()
 	logs := m.currentAndFutureLogs()
-	var wg sync.WaitGroup
 	errs := make([]error, len(m.dirs))
-	for i, d := range m.dirs {
-		wg.Go(func() { errs[i] = m.closeDir(ctx, d, logs) })
-		if m.opts.NoBackground {
-			wg.Wait() // one directory after the other, as in datadir.InParallel
-		}
-	}
-	wg.Wait()
+	_ = datadir.InParallel(context.WithoutCancel(ctx), m.env, m.dirs, func(d *dataDir) error { // each must be unlocked, also after ctx has ended
+		errs[slices.Index(m.dirs, d)] = m.closeDir(ctx, d, logs)
+		return nil
+	})
 	return errors.Join(errs...)
 }
 

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -79,16 +78,13 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	// A drop cannot see the logs that other goroutines are still loading, although their producers are counted already. So the last of them
 	// may have skipped their own drop. A new replay.LoadedHistory skips nothing.
 	new(replay.LoadedHistory).DropExpired(m.node.Limit, m.countedLogs)
-	var wg sync.WaitGroup
 	for _, r := range loads {
 		r.findMissingLogs()
-		wg.Go(func() { r.flushLogs(ctx) })
-		if m.opts.NoBackground {
-			wg.Wait() // one directory after the other, as in datadir.InParallel
-		}
 	}
-	wg.Wait()
-	return loads, ctx.Err()
+	return loads, datadir.InParallel(ctx, m.env, loads, func(r *dirLoad) error {
+		r.flushLogs(ctx)
+		return nil
+	})
 }
 
 // flushLogs makes durable what the last process has left in the page cache, and what recovery has changed. Afterwards the

@@ -79,7 +79,7 @@ func (c *compactedLog) leaveOnlySnapshot(offset int64) {
 	for _, path := range old {
 		os.Remove(path)
 	}
-	b := producer.AppendSnapshot(nil, []ProducerSnapshotEntry{{ProducerID: 7, CoordinatorEpoch: -1}})
+	b := producer.AppendSnapshot(nil, []producer.SnapshotEntry{{ProducerID: 7, CoordinatorEpoch: -1}})
 	if err := os.WriteFile(filepath.Join(c.Dir(), producer.SnapshotName(offset)), b, 0o644); err != nil {
 		c.t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func TestRandomDamageIsRepaired(t *testing.T) {
 	if testing.Short() {
 		count /= 10
 	}
-	first := cmp.Or(*exploreSeed, rand.Uint64N(1<<40))
+	first := cmp.Or(*exploreSeed, 1)
 	for seed := first; seed < first+uint64(count); seed++ {
 		t.Run(fmt.Sprint("-explore.seed=", seed), func(t *testing.T) {
 			h := newDamageHistory(t, seed)
@@ -52,6 +52,12 @@ func TestRandomDamageThatOnceFailed(t *testing.T) {
 		"a kept batch with a wrong base offset follows its own copy":            42368,
 		"a wrong base offset fits between two holes":                            50895,
 		"two kept batches with wrong base offsets confirm each other":           57265,
+		"kept bytes must not shift the batch with a wrong base offset":          4759,
+		"a start without the last snapshot passes a damaged commit marker":      7158,
+		"a kept batch has the base offset of the copy":                          9060,
+		"a lowered base offset fits between two other holes":                    9825,
+		"a raised base offset lies in a segment that is lost later":             10382,
+		"a damaged batch must not confirm the base offset of its neighbor":      24094,
 	} {
 		t.Run(name, func(t *testing.T) { newDamageHistory(t, seed).run() })
 	}

@@ -292,7 +292,7 @@ func TestTruncationNeedsNoIndexFiles(t *testing.T) {
 	r.add(batches[3])
 	r.add(batches[4])
 	wantRange(t, readAll(t, r.Log, 1), 0, 5)
-	if found, err := offsetForTimestamp(r, 1001, UpToLogEnd); err != nil || found.Offset != 1 {
+	if found, err := offsetForTimestamp(r.Log, 1001, UpToLogEnd); err != nil || found.Offset != 1 {
 		t.Errorf("a search by time finds %+v, %v", found, err)
 	}
 }
@@ -385,5 +385,29 @@ func TestOffsetsThatAreIntactAgainLeaveNoBadBytes(t *testing.T) {
 		_, err := r.Salvage(OffsetRange{From: 8, To: 10})
 		noError(t, err)
 		r.want(batches...)
+	}
+}
+
+// Neither neighbor confirms the offsets of the batch at first, so it is listed with them. It may be the last copy.
+func TestIntactBatchBetweenTwoBadOnesIsNotLost(t *testing.T) {
+	for name, at := range map[string]int64{"base offsets": 5, "deltas of the last offset": 26} {
+		t.Run(name, func(t *testing.T) {
+			batches := plainBatches(t, 18)
+			r, source := newRepairedReplica(t, false, batches...), newRepairedReplica(t, false, batches...)
+			r.change(7, OffsetRange{From: 7, To: 10}, func(f File, pos int64) {
+				f.WriteAt([]byte{4}, pos+at)
+				f.WriteAt([]byte{4}, pos+int64(len(batches[7])+len(batches[8]))+at)
+			})
+			noError(t, r.repairFrom(source, OffsetRange{From: 7, To: 8}))
+			size := r.Size()
+			noError(t, r.repairFrom(source, OffsetRange{From: 7, To: 8})) // as for an undecided transaction
+			if r.Size() > size {
+				t.Errorf("a second repair of the same offsets has added %d bytes", r.Size()-size)
+			}
+			noError(t, r.repairFrom(source, OffsetRange{From: 9, To: 10}))
+			_, err := r.Salvage(OffsetRange{From: 8, To: 9})
+			noError(t, err)
+			r.want(batches...)
+		})
 	}
 }

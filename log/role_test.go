@@ -255,9 +255,7 @@ func cacheOf(t *testing.T, pairs ...int64) *LeaderEpochCache {
 	t.Helper()
 	c := &LeaderEpochCache{}
 	for pair := range slices.Chunk(pairs, 2) {
-		if _, err := c.Assign(int32(pair[0]), pair[1]); err != nil {
-			t.Fatal(err)
-		}
+		c.AssignEntry(EpochEntry{Epoch: int32(pair[0]), StartOffset: pair[1]})
 	}
 	return c
 }

@@ -293,7 +293,7 @@ func (r *segmentsReplay) compareSnapshots(name string, ours, theirs []byte) {
 	r.must(err)
 	b, err := ParseProducerSnapshot(theirs)
 	r.must(err)
-	byID := make(map[int64]ProducerSnapshotEntry)
+	byID := make(map[int64]producer.SnapshotEntry)
 	for _, e := range a {
 		byID[e.ProducerID] = e
 	}

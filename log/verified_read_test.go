@@ -205,7 +205,7 @@ func TestLostBytesAreDamageUntilTheLossIsAccepted(t *testing.T) {
 			if len(a.Damage()) != 1 {
 				t.Fatalf("after a restart the damage is %v", a.Damage())
 			}
-			if _, err := offsetForTimestamp(a, 500*tt.from, UpToLogEnd); !errors.Is(err, ErrDamaged) {
+			if _, err := offsetForTimestamp(a.Log, 500*tt.from, UpToLogEnd); !errors.Is(err, ErrDamaged) {
 				t.Errorf("the search for a damaged record gives %v", err)
 			}
 			noError(t, markAccepted(a.Log, 0, agedLogEnd))
@@ -215,7 +215,7 @@ func TestLostBytesAreDamageUntilTheLossIsAccepted(t *testing.T) {
 			if err != nil || !bytes.Equal(got, want) || len(a.Damage()) > 0 {
 				t.Fatalf("%d of %d bytes are served, then %v; the damage is %v", len(got), len(want), err, a.Damage())
 			}
-			if found, err := offsetForTimestamp(a, 500*tt.from, UpToLogEnd); err != nil || found.Offset != tt.to {
+			if found, err := offsetForTimestamp(a.Log, 500*tt.from, UpToLogEnd); err != nil || found.Offset != tt.to {
 				t.Errorf("the search for a lost record finds %d, %v", found.Offset, err)
 			}
 			a.config.Compact = true
@@ -234,7 +234,7 @@ func TestSearchByTimestampPassesNoUnknownDamage(t *testing.T) {
 	} {
 		a := newAgedLog(t, 4)
 		a.restart(func() { damage(a) })
-		if found, err := offsetForTimestamp(a, 7000, UpToLogEnd); !errors.Is(err, ErrDamaged) {
+		if found, err := offsetForTimestamp(a.Log, 7000, UpToLogEnd); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%s: the search finds offset %d, %v", name, found.Offset, err)
 		}
 	}

@@ -27,9 +27,7 @@ func cacheOf(t *testing.T, pairs ...int64) *EpochCache {
 	t.Helper()
 	c := &EpochCache{}
 	for _, e := range epochs(pairs...) {
-		if _, err := c.Assign(e.Epoch, e.StartOffset); err != nil {
-			t.Fatal(err)
-		}
+		c.AssignEntry(e)
 	}
 	return c
 }
@@ -50,9 +48,6 @@ func TestEpochsAscend(t *testing.T) {
 		if got := cacheOf(t, tt.assign...).Entries(); !slices.Equal(got, epochs(tt.want...)) {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}
-	}
-	if _, err := cacheOf(t).Assign(-1, 0); err == nil {
-		t.Error("epoch -1 was taken")
 	}
 }
 
@@ -115,8 +110,8 @@ func TestEpochFileIsWrittenOnlyWhenItChanges(t *testing.T) {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("an empty cache was written: %v", err)
 	}
-	c.Assign(0, 0)
-	c.Assign(4, 17)
+	c.AssignEntry(EpochEntry{0, 0})
+	c.AssignEntry(EpochEntry{4, 17})
 	if err := c.Write(vfs.OS{}, dir, true); err != nil {
 		t.Fatal(err)
 	}

@@ -2,8 +2,6 @@ package checkpoint
 
 import (
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"path/filepath"
 	"strconv"
 
@@ -18,14 +16,10 @@ const cleanShutdownMaxSize = 64 << 10
 // ReadCleanShutdown reads the marker of a clean shutdown. epoch is the broker epoch in it, -1 if it has none: Apache Kafka
 // before 3.7 leaves the file empty.
 func ReadCleanShutdown(fsys vfs.FS, dir string) (clean bool, epoch int64, err error) {
-	path := filepath.Join(dir, CleanShutdownName)
-	if _, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) {
+	b, err := vfs.ReadFile(fsys, filepath.Join(dir, CleanShutdownName), cleanShutdownMaxSize)
+	if vfs.IsNotExist(err) {
 		return false, -1, nil
-	} else if err != nil {
-		return false, -1, err
-	}
-	b, err := vfs.ReadFile(fsys, path, cleanShutdownMaxSize)
-	if err != nil && !vfs.IsUnreadable(err) {
+	} else if err != nil && !vfs.IsUnreadable(err) {
 		return false, -1, err
 	}
 	marker := struct {

@@ -169,21 +169,13 @@ func (c *EpochCache) SetEntries(entries []EpochEntry) {
 	c.entries.Store(&entries)
 }
 
-// Assign records that the batch at startOffset belongs to the given epoch. If the epoch already has a lower start offset,
-// it keeps that one. Assign removes the entries that contradict the new one: later epochs, and epochs that begin at the
+// AssignEntry records that the batch at an offset belongs to an epoch. If the epoch already has a lower start offset,
+// it keeps that one. It removes the entries that contradict the new one: later epochs, and epochs that begin at the
 // offset or after it. It reports whether anything changed. Most calls repeat the newest epoch and cost only one atomic
 // load.
 //
 // An epoch may be older than the newest entry. A follower assigns the epochs of all batches of a fetch before it writes
 // them. If the write fails, it fetches the same batches and assigns their epochs again, starting with the oldest.
-func (c *EpochCache) Assign(epoch int32, startOffset int64) (bool, error) {
-	if epoch < 0 || startOffset < 0 {
-		return false, fmt.Errorf("leader epoch %d at offset %d is invalid", epoch, startOffset)
-	}
-	return c.AssignEntry(EpochEntry{Epoch: epoch, StartOffset: startOffset}), nil
-}
-
-// AssignEntry is [EpochCache.Assign] for an entry that is known to be valid.
 func (c *EpochCache) AssignEntry(e EpochEntry) bool {
 	entries := c.Entries()
 	if n := len(entries); n > 0 && entries[n-1].Epoch == e.Epoch && e.StartOffset >= entries[n-1].StartOffset {
@@ -204,10 +196,7 @@ func (c *EpochCache) AssignEntry(e EpochEntry) bool {
 // AssignRecovered records the leader epoch of a batch that recovery has found in the log. If the cache has a different epoch for the
 // batch's offset, the entries at and after that offset are out of date and are removed.
 func (c *EpochCache) AssignRecovered(epoch int32, baseOffset int64) {
-	if latest, ok := c.Latest(); epoch < 0 || (ok && latest.Epoch == epoch && latest.StartOffset <= baseOffset) {
-		return
-	}
-	if c.EpochForOffset(baseOffset) == epoch {
+	if epoch < 0 || c.EpochForOffset(baseOffset) == epoch {
 		return
 	}
 	c.TruncateFromEnd(baseOffset)
@@ -255,19 +244,10 @@ func (c *EpochCache) UnwrittenCount() int {
 	return len(entries) - known
 }
 
-// Latest is the newest entry.
-func (c *EpochCache) Latest() (EpochEntry, bool) {
-	entries := c.Entries()
-	if len(entries) == 0 {
-		return EpochEntry{}, false
-	}
-	return entries[len(entries)-1], true
-}
-
 // LatestEpoch is the newest epoch, or -1.
 func (c *EpochCache) LatestEpoch() int32 {
-	if e, ok := c.Latest(); ok {
-		return e.Epoch
+	if entries := c.Entries(); len(entries) > 0 {
+		return entries[len(entries)-1].Epoch
 	}
 	return -1
 }
@@ -295,14 +275,12 @@ func (c *EpochCache) EndOffsetFor(epoch int32, logEndOffset int64) (foundEpoch i
 
 // EpochForOffset is the epoch in which the record at offset was written, or -1.
 func (c *EpochCache) EpochForOffset(offset int64) int32 {
-	epoch := int32(-1)
-	for _, e := range c.Entries() {
-		if e.StartOffset > offset {
-			break
+	for _, e := range slices.Backward(c.Entries()) { // most callers ask for the newest epoch
+		if e.StartOffset <= offset {
+			return e.Epoch
 		}
-		epoch = e.Epoch
 	}
-	return epoch
+	return -1
 }
 
 // TruncateFromEnd removes the epochs that begin at or after endOffset.

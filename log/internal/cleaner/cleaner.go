@@ -36,7 +36,6 @@ type Options struct {
 	FS           vfs.FS                      // the operating system's files
 	Now          func() time.Time            // time.Now
 	ExpiryTime   func() time.Time            // see log.Manager.ExpiryTime; Now
-	Rand         func([]byte)                // fills in the secret of the key hash; crypto/rand
 	Logger       *slog.Logger                // by default, output is discarded
 	OnDirFailure func(dir string, err error) // called for I/O errors in a data directory
 	OnIdle       func()                      // called when no further log is due after a pass
@@ -72,9 +71,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.ExpiryTime == nil {
 		o.ExpiryTime = o.Now
-	}
-	if o.Rand == nil {
-		o.Rand = func(b []byte) { rand.Read(b) }
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnDirFailure == nil {
@@ -287,7 +283,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	settings.Memory.Add(dedupeBytes)
 	defer settings.Memory.Add(-dedupeBytes)
 	var seed [16]byte
-	c.opts.Rand(seed[:])
+	rand.Read(seed[:])
 	pass := &cleanerPass{
 		log:                    l.log,
 		partition:              l.partition.Partition,

@@ -102,7 +102,6 @@ func newTestCleaner(t testing.TB, opts Options, logs ...*memoryLog) *Cleaner {
 			}
 		}
 	}
-	opts.Rand = func(b []byte) { clear(b) }
 	c, err := New(opts)
 	if err != nil {
 		t.Fatal(err)
@@ -499,8 +498,8 @@ func TestAFailingDiskIsReported(t *testing.T) {
 		l.replaceError = &fs.PathError{Op: "rename", Path: "x", Err: tt.err}
 		var failed []string
 		c := newTestCleaner(t, Options{Dirs: []string{dir}, OnDirFailure: func(dir string, err error) { failed = append(failed, dir) }}, l)
-		if _, err := c.CleanOnce(context.Background()); err == nil || slices.Equal(failed, []string{dir}) != tt.dirFails || c.hasUncleanable() != tt.leftBe {
-			t.Errorf("error %v, failed %v, left be: %v", err, failed, c.hasUncleanable())
+		if _, err := c.CleanOnce(context.Background()); err == nil || slices.Equal(failed, []string{dir}) != tt.dirFails || (len(c.uncleanable) > 0) != tt.leftBe {
+			t.Errorf("error %v, failed %v, left be: %v", err, failed, (len(c.uncleanable) > 0))
 		}
 		if _, there := c.Checkpoint(dir, l.partition); there {
 			t.Error("the checkpoint moved")

@@ -138,9 +138,7 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 	present := make(map[protocol.TopicPartition]bool)
 	for log := range c.opts.Logs {
 		tp := log.Partition()
-		if c.hasUncleanable() {
-			present[tp] = true
-		}
+		present[tp] = true
 		checkpoint, hasCheckpoint, ok := c.mayClean(log)
 		if !ok || !log.Config().Compact {
 			continue
@@ -178,9 +176,7 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(present) > 0 {
-		maps.DeleteFunc(c.uncleanable, func(tp protocol.TopicPartition, _ bool) bool { return !present[tp] }) // their logs have been deleted
-	}
+	maps.DeleteFunc(c.uncleanable, func(tp protocol.TopicPartition, _ bool) bool { return !present[tp] }) // their logs have been deleted
 	c.status.MaxDirtyRatio, c.status.MaxOverdue = maxDirtyRatio, time.Duration(maxOverdueMs)*time.Millisecond
 	c.status.UncleanableCount = len(c.uncleanable)
 	// The log may have been paused, or claimed by another goroutine, since it was assessed.
@@ -188,12 +184,6 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 		filthiest = nil
 	}
 	return filthiest, errors.Join(errs...)
-}
-
-func (c *Cleaner) hasUncleanable() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.uncleanable) > 0
 }
 
 // mayClean reports whether the cleaner may work on a log now, and returns the log's first dirty offset from the

@@ -121,13 +121,13 @@ func (st *State) DeleteSegmentLocked(s *segment.Segment, producers *producer.Sta
 		if suffix == segment.TxnIndexSuffix && s.TxnIndex.Load() == nil {
 			continue
 		}
-		err := st.DeleteLater(s.Path(st.Files.Dir(), suffix), delay)
+		err := st.DeleteLater(s.Path(st.Files.Dir(), suffix), segment.DeletedSuffix, delay)
 		if err != nil && (suffix == segment.LogSuffix || !vfs.IsSingleFileError(err)) {
 			return err // a leftover index is tolerated: the next start removes it
 		}
 	}
 	if path, ok := producers.ForgetSnapshot(s.BaseOffset); ok {
-		if err := st.DeleteLater(path, delay); vfs.IsDiskError(err) {
+		if err := st.DeleteLater(path, segment.DeletedSuffix, delay); vfs.IsDiskError(err) {
 			return err
 		} else if err != nil {
 			producers.AddSnapshot(s.BaseOffset) // a truncation must remove it, or a start would apply it to other batches
@@ -137,13 +137,8 @@ func (st *State) DeleteSegmentLocked(s *segment.Segment, producers *producer.Sta
 	return nil
 }
 
-// DeleteLater renames a file to end in .deleted and schedules its removal. A missing file is not an error.
-func (st *State) DeleteLater(path string, delay time.Duration) error {
-	return st.DeleteLaterAs(path, segment.DeletedSuffix, delay)
-}
-
-// DeleteLaterAs is [State.DeleteLater] with another suffix.
-func (st *State) DeleteLaterAs(path, suffix string, delay time.Duration) error {
+// DeleteLater adds a suffix such as .deleted to the name of a file, and schedules its removal. A missing file is not an error.
+func (st *State) DeleteLater(path, suffix string, delay time.Duration) error {
 	deleted := path + suffix
 	if err := st.Files.FS.Rename(path, deleted); vfs.IsNotExist(err) {
 		return nil

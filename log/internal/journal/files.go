@@ -357,11 +357,7 @@ func ParseMarker(name string) (number, size int64, ok bool) {
 // createMarker gives a marker to a new file, whose content and name are durable.
 func (j *Journal) createMarker(f *journalFile, number int64) error {
 	f.marker = filepath.Join(j.dir.Path, fmt.Sprintf(journalMarkerFormat, number, f.capacity))
-	file, err := j.dir.FS.OpenFile(f.marker, os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
-		return err
-	}
-	if err := file.Close(); err != nil {
+	if err := vfs.CreateEmptyFile(j.dir.FS, f.marker); err != nil {
 		return err
 	}
 	return j.dir.FS.SyncDir(j.dir.Path)

@@ -167,24 +167,13 @@ func (j *Journal) RemoveDirIfNoRecords() error {
 // end returns the offset after the record's batches.
 func (r *Record) end() int64 {
 	end := max(r.Offset, r.lostEnd)
-	for h := range r.wholeBatches {
+	for h := range segment.WholeBatches(r.Batches) {
 		end = h.LastOffset + 1
 	}
 	return end
 }
 
 func (r *Record) isSyncNote() bool { return !r.voids && len(r.Batches) == 0 && r.lostEnd == 0 }
-
-// wholeBatches yields the header and the bytes of each batch of the record, up to the first that is malformed or incomplete.
-func (r *Record) wholeBatches(yield func(segment.Header, []byte) bool) {
-	for b := r.Batches; len(b) > 0; {
-		h, err := segment.ParseHeader(b, 0)
-		if err != nil || h.Size > int64(len(b)) || !yield(h, b[:h.Size]) {
-			return
-		}
-		b = b[h.Size:]
-	}
-}
 
 func (l *Found) addSyncNote(r Record) {
 	l.noteEnd = r.Offset
@@ -219,7 +208,7 @@ func (l Found) Epochs() map[int64]int32 {
 		if r.isV1 {
 			continue
 		}
-		for h := range r.wholeBatches {
+		for h := range segment.WholeBatches(r.Batches) {
 			epochs[h.BaseOffset] = h.Epoch
 		}
 	}
@@ -244,7 +233,7 @@ func FindLostBatches(records []Record, next, limit int64) (lost LostBatches) {
 		if record.Offset > lost.End {
 			break // the batches before this record are lost, so appending it would leave a gap
 		}
-		for h, batch := range record.wholeBatches {
+		for h, batch := range segment.WholeBatches(record.Batches) {
 			switch {
 			case h.LastOffset == next-1:
 				lost.Previous = batch

@@ -195,8 +195,7 @@ func (m *StateManager) snapshotPath(offset int64) string {
 // SetSnapshots gives the manager the offsets of the snapshot files in its directory, for
 // callers that have listed it anyway.
 func (m *StateManager) SetSnapshots(offsets []int64) {
-	m.snapshots = slices.Clone(offsets)
-	slices.Sort(m.snapshots)
+	m.snapshots = slices.Sorted(slices.Values(offsets))
 }
 
 // ListSnapshots looks for snapshot files in the directory.

@@ -97,7 +97,7 @@ type producerTable struct {
 	producers map[int64]*producer
 	removed   int // how many entries were deleted from that map since it was allocated; see shrink
 
-	historyEnd int64 // this replica loaded the batches below this offset from its disk, or copied them to catch up; see history.go
+	historyEnd int64 // this replica loaded the batches below this offset from its disk, or copied them to catch up; see HistoryLimit
 	// countAfterDrop is the lowest size that the map producers has had since PassHistory last searched it for old producers. PassHistory
 	// searches again only when the map has grown well beyond that size.
 	countAfterDrop int
@@ -684,3 +684,17 @@ func (m *StateManager) HasOpenTransaction(producerID int64, epoch int16) bool {
 	p := m.table.producers[producerID]
 	return p != nil && p.txnFirstOffset >= 0 && p.epoch == epoch
 }
+
+// Origin identifies the source of a batch. The source determines which checks the batch must pass.
+type Origin int8
+
+const (
+	// OriginClient is a producer's request. Duplicates are detected, and sequence numbers and epochs are checked.
+	OriginClient Origin = iota
+	// OriginCoordinator is a group or transaction coordinator of this broker: its
+	// batches carry no sequences, only epochs are checked.
+	OriginCoordinator
+	// OriginReplication is a batch that is copied from the leader or replayed from this log. It was checked when it was
+	// first written, so its sequence numbers and epochs are not checked again.
+	OriginReplication
+)

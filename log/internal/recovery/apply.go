@@ -199,7 +199,7 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 	if err := r.addLoss(s, start, first.BaseOffset, nil); err != nil {
 		return err
 	}
-	if err := r.createEmptyFile(s, segment.LogSuffix); err != nil {
+	if err := vfs.CreateEmptyFile(r.files.FS, s.Path(r.dir, segment.LogSuffix)); err != nil {
 		return err
 	}
 	r.segments, r.recovered = slices.Insert(r.segments, 0, s), true
@@ -209,15 +209,6 @@ func (r *logLoad) replaceMissingFirstSegment() error {
 		return err
 	}
 	return r.files.FS.SetModTime(s.Path(r.dir, segment.LogSuffix), info.ModTime())
-}
-
-// createEmptyFile creates a file of a segment, unless it exists.
-func (r *logLoad) createEmptyFile(s *segment.Segment, suffix string) error {
-	f, err := r.files.FS.OpenFile(s.Path(r.dir, suffix), os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
-		return err
-	}
-	return f.Close()
 }
 
 // removeStrayFiles removes the indexes without a segment, and then the files that were renamed for deletion, except the oldest. That one is
@@ -252,7 +243,7 @@ func (r *logLoad) deleteSegmentsLater(segments segment.List) error {
 			return err
 		}
 		for _, suffix := range segment.Suffixes {
-			if err := r.disk.DeleteLater(s.Path(r.dir, suffix), r.files.Config().FileDeleteDelay); err != nil {
+			if err := r.disk.DeleteLater(s.Path(r.dir, suffix), segment.DeletedSuffix, r.files.Config().FileDeleteDelay); err != nil {
 				return err
 			}
 		}

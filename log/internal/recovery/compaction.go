@@ -3,7 +3,6 @@ package recovery
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math"
 	"os"
@@ -278,14 +277,7 @@ func copyRangeToNewFile(fsys vfs.FS, from, to string, pos, size int64) error {
 	if err != nil {
 		return err
 	}
-	out, err := fsys.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err != nil {
-		return err
-	}
-	if _, err = io.CopyN(io.NewOffsetWriter(out, 0), io.NewSectionReader(vfs.ZerosForUnreadable{File: in}, pos, size), size); err == nil {
-		err = vfs.SyncFile(out)
-	}
-	if err = errors.Join(err, out.Close()); err != nil {
+	if err := vfs.CopyToNewFile(fsys, to, vfs.ZerosForUnreadable{File: in}, pos, size); err != nil {
 		return err
 	}
 	return fsys.SetModTime(to, info.ModTime())

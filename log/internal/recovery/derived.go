@@ -164,7 +164,7 @@ func isControlBatch(batch []byte) bool {
 
 func (r *logLoad) markTxnIndexDamaged(s *segment.Segment) error {
 	r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.BaseOffset)
-	return r.createEmptyFile(s, damagedTxnIndexSuffix)
+	return vfs.CreateEmptyFile(r.files.FS, s.Path(r.dir, damagedTxnIndexSuffix))
 }
 
 // removeDamageMarks removes the marks of damaged transaction indexes. It first flushes the rebuilt indexes, which may lie

@@ -8,7 +8,7 @@
 //	facts.go     how the last process has ended (an [Exit]), what the checkpoints say, and the listing of the log's directory
 //	expected.go  which segments should exist, and so whether a gap is allowed
 //	reach.go     how far the log had reached, and how far it was synced
-//	segments.go  which segments must be scanned
+//	load.go      which segments must be scanned
 //	scan.go      where the intact batches of such a segment end
 //
 // The scan also writes. It completes the indexes, puts back the batches that the journal has (journal.go), and lists damage that intact
@@ -34,5 +34,5 @@
 //     hole, and a new segment begins behind them. If it reaches the last sync, it is a [completeSegment].
 //
 // Before these steps, compaction.go finishes what a cleaner has left. After them, derived.go loads or rebuilds what is derived from the
-// batches. load.go has the order of it all. The caller syncs the log afterwards.
+// batches. load.go also has the order of it all. The caller syncs the log afterwards.
 package recovery

@@ -321,6 +321,8 @@ func (r *segmentRecovery) checkBatch(o *segment.Handle, scan *segment.Scanner, n
 		return segment.OffsetConflictError(o.Path, h, "the lowest possible is", next)
 	case !r.segment.CanHoldOffset(h.LastOffset):
 		return segment.OffsetConflictError(o.Path, h, "the segment begins at", r.segment.BaseOffset)
+	case h.BaseOffset > next && r.hasOrphanIn(next+1, h.LastOffset+1):
+		return segment.OffsetConflictError(o.Path, h, "a lost segment has those offsets, and this one had reached", next)
 	case h.LastOffset >= r.limit:
 		if _, err := r.checkAgainstNextBatch(scan, next); err != nil {
 			return err // the base offset is damaged; batches left by a truncation would be in order

@@ -3,9 +3,7 @@ package repair
 import (
 	"errors"
 	"math"
-	"os"
 
-	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/log/internal/segment"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
@@ -28,12 +26,10 @@ func (l *Target) VerifyOnDisk(s *segment.Segment, offset int64, walk func(*segme
 	}
 	defer v.Close()
 	v.OpensAll = true
-	if platform.DirectIO != 0 && v.File.OS() != nil {
-		if f, err := l.Files.FS.OpenFile(s.Path(l.Files.Dir(), segment.LogSuffix), os.O_RDONLY|platform.DirectIO, 0); err == nil {
+	if v.File.OS() != nil {
+		if f := l.Files.Salvaged(v.Open).OpenDirect(); f != nil {
 			defer f.Close() //nolint:errcheck // read only
-			if vfs.IsSameFile(f, v.File) {
-				v.File, v.Alignment = f, vfs.PageSize
-			}
+			v.File, v.Alignment = f, vfs.PageSize
 		}
 	}
 	if err := v.SeekOffset(offset); err != nil {
@@ -126,7 +122,7 @@ func (l *Target) restoreIfUnlinked(s *segment.Segment) error {
 	defer o.File.Release()
 	temporary := path + ".tmp"
 	defer vfs.RemoveIfExists(l.Files.FS, temporary) //nolint:errcheck // the next start removes it
-	if err := l.Files.Salvaged(o).CopyTo(temporary, s.Size.Load()); err != nil {
+	if err := vfs.CopyToNewFile(l.Files.FS, temporary, l.Files.Salvaged(o), 0, s.Size.Load()); err != nil {
 		return err
 	}
 	l.Files.Mu.Lock()
@@ -258,7 +254,7 @@ func (r *replacement) rewriteIfRescued(s *segment.Segment, offsets segment.Offse
 		return false, err
 	}
 	defer vfs.RemoveIfExists(r.Files.FS, r.path) //nolint:errcheck // the next start removes it
-	if err := file.CopyTo(r.path, s.Size.Load()); err != nil {
+	if err := vfs.CopyToNewFile(r.Files.FS, r.path, file, 0, s.Size.Load()); err != nil {
 		return false, err
 	}
 	return true, r.whileUnchanged(func() error {

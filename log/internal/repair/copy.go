@@ -42,11 +42,7 @@ type Copy struct {
 func CopyOfFetch(wanted segment.OffsetRange, batches []byte, highWatermark int64) Copy {
 	c := Copy{HighWatermark: highWatermark, Bounds: datadir.CompactionBounds{RemovedBelow: highWatermark}, MayHideLoss: true}
 	whole := int64(0)
-	for {
-		h, err := segment.ParseHeader(batches[whole:], whole)
-		if err != nil || h.End() > int64(len(batches)) {
-			break
-		}
+	for h := range segment.WholeBatches(batches) {
 		if c.Next <= wanted.To {
 			c.Next, c.AnchorOffset, c.AnchorEpoch = h.LastOffset+1, h.LastOffset, h.Epoch
 		}
@@ -62,15 +58,10 @@ func CopyOfFetch(wanted segment.OffsetRange, batches []byte, highWatermark int64
 
 // BatchesBelow returns batches without those that begin at or above offset. It keeps what it cannot parse, for the receiver to reject.
 func BatchesBelow(batches []byte, offset int64) []byte {
-	for pos := int64(0); pos < int64(len(batches)); {
-		h, err := segment.ParseHeader(batches[pos:], pos)
-		if err != nil {
-			break
-		}
+	for h := range segment.WholeBatches(batches) {
 		if h.BaseOffset >= offset {
-			return batches[:pos]
+			return batches[:h.Pos]
 		}
-		pos = h.End()
 	}
 	return batches
 }

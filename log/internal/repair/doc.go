@@ -2,7 +2,7 @@
 // a source: another replica, or the object store. It has these steps:
 //
 //  1. It copies the batches into a temporary file, and checks that they are intact and from this log's history (copy.go).
-//  2. It finds the bytes that they replace (extent.go), and fits the copy to the compaction around them (compaction.go).
+//  2. It finds the bytes that they replace (install.go), and fits the copy to the compaction around them (compaction.go).
 //  3. If the copy is what those bytes once were, it overwrites them in place. Otherwise it writes new segments (install.go).
 //  4. It corrects the transaction indexes and the producer state (producers.go).
 //  5. It takes the range off the list of damage.

@@ -196,10 +196,13 @@ func (r *replacement) release(mayMislead bool) error {
 // consumers would take its aborted records for committed ones.
 func (l *Target) ReleaseIntact(intact segment.OffsetRange) error {
 	r, err := l.NewReplacement(intact, nil)
-	if err != nil {
-		return err
+	if err == nil {
+		err = l.RebuildDamagedTxnIndexes() // as before a repair
 	}
-	if err := r.dropStrayBytes(); err != nil {
+	if err == nil {
+		err = r.dropStrayBytes()
+	}
+	if err != nil {
 		return err
 	}
 	r.hasProducers = true // the batches have not been read, so they may

@@ -296,7 +296,7 @@ func (l cleanableLog) deleteReplacedLocked(dead, by *segment.Segment, producers 
 		return err
 	}
 	for _, suffix := range segment.Suffixes {
-		if err := l.disk.DeleteLaterAs(dead.Path(l.Dir(), suffix), segment.ReplacedSuffix, delay); err != nil {
+		if err := l.disk.DeleteLater(dead.Path(l.Dir(), suffix), segment.ReplacedSuffix, delay); err != nil {
 			return err
 		}
 	}
@@ -304,7 +304,7 @@ func (l cleanableLog) deleteReplacedLocked(dead, by *segment.Segment, producers 
 		return nil
 	}
 	if path, ok := producers.ForgetSnapshot(dead.BaseOffset); ok {
-		if err := l.disk.DeleteLater(path, delay); vfs.IsDiskError(err) {
+		if err := l.disk.DeleteLater(path, segment.DeletedSuffix, delay); vfs.IsDiskError(err) {
 			return err // other errors are ignored: the next start removes the file
 		}
 	}

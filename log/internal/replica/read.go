@@ -55,7 +55,7 @@ func (e *OffsetOutOfRangeError) Unwrap() error { return protocol.ErrOffsetOutOfR
 // log end offset or below [Log.LocalStartOffset], the error is an [OffsetOutOfRangeError]. [Log.ReadForClient] also reads
 // the object store.
 //
-// The batches are verified, unless they are trusted (see trust.go in package segment). The region ends before any damage, and a read that
+// The batches are verified, unless they are trusted (see [segment.TrustPeriod]). The region ends before any damage, and a read that
 // begins at damage fails with a [segment.DamageError].
 func (l *Log) ReadLocal(offset int64, maxBytes int, upTo segment.UpTo, minOneBatch bool) (FetchData, error) {
 	return l.readLocal(segment.ReadRequest{Offset: offset, MaxBytes: int64(maxBytes), UpTo: upTo, MinOneBatch: minOneBatch})

@@ -193,7 +193,7 @@ func (f *SalvagedFile) ReadAt(b []byte, pos int64) (n int, err error) {
 		f.BadPages = map[int64]bool{}
 	}
 	source, page := f.File, make([]byte, vfs.PageSize) // Go aligns a buffer of this size, as direct I/O needs it
-	if direct := f.openDirect(); direct != nil {
+	if direct := f.OpenDirect(); direct != nil {
 		defer direct.Close() //nolint:errcheck // read only
 		source = direct
 	}
@@ -226,8 +226,8 @@ func (f *SalvagedFile) ReadAt(b []byte, pos int64) (n int, err error) {
 	return n, nil
 }
 
-// openDirect opens the file for direct I/O, or returns nil. While a segment is replaced, its name can belong to another file.
-func (f *SalvagedFile) openDirect() vfs.File {
+// OpenDirect opens the file for direct I/O, or returns nil. While a segment is replaced, its name can belong to another file.
+func (f *SalvagedFile) OpenDirect() vfs.File {
 	if platform.DirectIO == 0 {
 		return nil
 	}
@@ -240,14 +240,4 @@ func (f *SalvagedFile) openDirect() vfs.File {
 		return nil
 	}
 	return direct
-}
-
-// CopyTo writes the first size bytes to a new file, and syncs it.
-func (f *SalvagedFile) CopyTo(path string, size int64) error {
-	out, err := f.fs.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = io.CopyBuffer(io.NewOffsetWriter(out, 0), io.NewSectionReader(f, 0, size), make([]byte, LongScanWindow))
-	return errors.Join(err, vfs.SyncFile(out), out.Close())
 }

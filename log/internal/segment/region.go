@@ -55,7 +55,7 @@ func (r *Region) ReadAt(p []byte, off int64) (int, error) {
 	return n, r.distrustOnFailure(err)
 }
 
-// distrustOnFailure takes the result of a read of the region. A region may have been trusted without a read (see trust.go). If the disk then cannot
+// distrustOnFailure takes the result of a read of the region. A region may have been trusted without a read (see [TrustPeriod]). If the disk then cannot
 // deliver it, the reader gets an error that it retries, and the next read verifies these batches and lists their damage. Otherwise that read
 // would return the same region.
 func (r *Region) distrustOnFailure(err error) error {

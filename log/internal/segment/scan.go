@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
@@ -108,6 +109,19 @@ func ParseFullHeader(b []byte, pos int64) (h Header, full protocol.RecordBatch, 
 		return h, full, fmt.Errorf("%w: offsets %d to %d", protocol.ErrBatchLength, base, h.LastOffset)
 	}
 	return h, full, nil
+}
+
+// WholeBatches yields the header and the bytes of each batch in b, up to the first that is malformed or incomplete.
+func WholeBatches(b []byte) iter.Seq2[Header, []byte] {
+	return func(yield func(Header, []byte) bool) {
+		for pos := int64(0); pos < int64(len(b)); {
+			h, err := ParseHeader(b[pos:], pos)
+			if err != nil || h.End() > int64(len(b)) || !yield(h, b[pos:h.End()]) {
+				return
+			}
+			pos = h.End()
+		}
+	}
 }
 
 // Scanner walks the batch headers of a segment's file. It reads one window of the file at a time and skips the records

@@ -51,7 +51,7 @@ type Segment struct {
 
 	Open     atomic.Pointer[Handle]
 	TxnIndex atomic.Pointer[index.Txn] // nil if the segment has no aborted transactions
-	Written  recentWrites              // see trust.go
+	Written  recentWrites              // see TrustPeriod
 
 	// sideBytes is the total size of the segment's indexes and producer snapshot. It was measured when the .log file had
 	// logBytesWhenMeasured bytes. See Set.sideFileBytes.

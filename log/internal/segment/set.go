@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -40,7 +41,7 @@ type Set struct {
 
 	// Readers load the following fields without Mu, so that a fetch never waits behind an append. The segments and the three offsets
 	// change only with Mu held.
-	dirName                                     atomic.Pointer[string] // nil if it is the plain topic-partition name
+	dirName                                     atomic.Pointer[string] // "" for the plain topic-partition name
 	config                                      atomic.Pointer[Config]
 	segments                                    atomic.Pointer[List]
 	Epochs                                      atomic.Pointer[checkpoint.EpochCache] // nil until needed
@@ -107,27 +108,15 @@ func (set *Set) Init(shared *Shared, d *datadir.Dir, tp protocol.TopicPartition,
 }
 
 // SetDirName records the name of the log's directory. "" stands for the plain topic-partition name.
-func (set *Set) SetDirName(name string) {
-	if name == "" {
-		set.dirName.Store(nil)
-	} else {
-		set.dirName.Store(&name)
-	}
-}
+func (set *Set) SetDirName(name string) { set.dirName.Store(&name) }
 
 // Dir is the log's own directory.
 func (set *Set) Dir() string {
-	if name := set.dirName.Load(); name != nil {
-		return filepath.Join(set.DataDir.Path, *name)
-	}
-	return filepath.Join(set.DataDir.Path, set.Partition.String())
+	return filepath.Join(set.DataDir.Path, cmp.Or(*set.dirName.Load(), set.Partition.String()))
 }
 
 // IsFuture reports whether the log is a copy that is being made in another data directory.
-func (set *Set) IsFuture() bool {
-	name := set.dirName.Load()
-	return name != nil && strings.HasSuffix(*name, datadir.FutureSuffix)
-}
+func (set *Set) IsFuture() bool { return strings.HasSuffix(*set.dirName.Load(), datadir.FutureSuffix) }
 
 // Segments returns the present segments.
 func (set *Set) Segments() List { return *set.segments.Load() }
@@ -235,12 +224,8 @@ func (set *Set) NewSegmentLocked(base, nowMs int64) (*Segment, error) {
 	if base == 0 {
 		return s, nil
 	}
-	f, err := set.FS.OpenFile(s.Path(dir, LogSuffix), os.O_RDWR|os.O_CREATE, 0o644)
-	if err != nil {
-		return nil, err
-	}
-	set.NameChanges.Add(1)
-	return s, f.Close()
+	defer set.NameChanges.Add(1)
+	return s, vfs.CreateEmptyFile(set.FS, s.Path(dir, LogSuffix))
 }
 
 // EmptySegment returns a segment without files. It gets a random jitter, so that the segments of a topic do not all roll at once.

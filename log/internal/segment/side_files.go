@@ -115,7 +115,7 @@ func (set *Set) AssignEpochLocked(epoch int32, offset int64) error {
 	}
 	c, err := set.EpochCacheLocked()
 	if err == nil {
-		_, err = c.Assign(epoch, offset)
+		c.AssignEntry(checkpoint.EpochEntry{Epoch: epoch, StartOffset: offset})
 	}
 	return err
 }

@@ -311,8 +311,10 @@ func (v *Verifier) verifyAfterRareGap(first Header) error {
 	for h, gaps := first, 1; gaps <= maxGaps; gaps++ {
 		following, err := v.headerAt(h.End())
 		switch {
-		case h.End() == v.Size && (v.isActive || h.LastOffset+1 == v.endOffset), err == nil && following.BaseOffset == h.LastOffset+1:
+		case h.End() == v.Size && (v.isActive || h.LastOffset+1 == v.endOffset):
 			return nil
+		case err == nil && following.BaseOffset == h.LastOffset+1:
+			return v.verifyChecksum(following) // a damaged batch confirms nothing
 		case err != nil && !IsCorruptBatch(err):
 			return err
 		case err != nil, following.BaseOffset <= h.LastOffset, following.LastOffset >= v.endOffset:
@@ -485,7 +487,7 @@ func (v *Verifier) findIntactBatch(pos int64, bad Header) (Header, error) {
 func (v *Verifier) resumesAt(pos int64, bad Header) (h Header, ok bool, err error) {
 	h, err = v.headerAt(pos)
 	if err == nil && h.BaseOffset >= v.Next && h.LastOffset < v.endOffset {
-		ok = v.isFollowedWithoutGap(h) || (bad.Size > 0 && bad.End() == pos && bad.LastOffset+1 == h.BaseOffset) || v.isBetweenHoles(h)
+		ok = v.isFollowedWithoutGap(h) || (bad.Size > 0 && bad.End() == pos && bad.LastOffset+1 == h.BaseOffset)
 		// While a start looks for the end of the log, nothing can confirm its last batch. If we gave that batch up, it would be cut off.
 		if _, hasNext := v.headerOrEndAt(h.End()); v.endOffset == math.MaxInt64 && (h.End() == v.Size || !hasNext) {
 			ok = true
@@ -495,6 +497,12 @@ func (v *Verifier) resumesAt(pos int64, bad Header) (h Header, ok bool, err erro
 			following, err := v.headerAt(h.End())
 			mayEndEarly := v.isActive || v.endOffset <= v.set.DenseOffset()
 			ok = (h.End() == v.Size && mayEndEarly) || (err == nil && following.BaseOffset > h.LastOffset)
+		}
+		// Repairs of both neighbors leave their bad bytes around the batch. It then has exactly the offsets that the intact ones leave open.
+		if before := v.Next; !ok && h.BaseOffset == before && v.verifyChecksum(h) == nil {
+			v.Next = h.LastOffset + 1
+			following, err := v.findIntactBatch(h.End(), Header{})
+			ok, v.Next = err == nil && following.BaseOffset == v.Next, before
 		}
 	}
 	if ok {
@@ -506,7 +514,7 @@ func (v *Verifier) resumesAt(pos int64, bad Header) (h Header, ok bool, err erro
 	return h, ok, err
 }
 
-// isBetweenHoles reports whether a batch fills exactly the offsets between two known holes, as it does if a repair has got only this batch.
+// isBetweenHoles reports whether a batch fills exactly the offsets between two known holes, as the marker in an accepted loss does.
 // A wrong base offset can fit there by chance. The batch then overlaps the following one, unless that has no header.
 func (v *Verifier) isBetweenHoles(h Header) bool {
 	if following, err := v.headerAt(h.End()); err == nil && following.BaseOffset <= h.LastOffset {

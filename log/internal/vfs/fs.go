@@ -82,6 +82,25 @@ func WriteFile(fsys FS, path string, data []byte, sync bool) error {
 	return cmp.Or(err, closeErr)
 }
 
+// CreateEmptyFile creates a file, unless it exists.
+func CreateEmptyFile(fsys FS, path string) error {
+	f, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// CopyToNewFile creates or overwrites a file with size bytes that from has at pos, and waits for the disk.
+func CopyToNewFile(fsys FS, path string, from io.ReaderAt, pos, size int64) error {
+	out, err := fsys.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = io.CopyBuffer(io.NewOffsetWriter(out, 0), io.NewSectionReader(from, pos, size), make([]byte, 256<<10))
+	return errors.Join(err, SyncFile(out), out.Close())
+}
+
 // RemoveIfExists removes a file that need not be there.
 func RemoveIfExists(fsys FS, name string) error {
 	if err := fsys.Remove(name); !IsNotExist(err) {

@@ -111,7 +111,7 @@ func TestStaleReferencesAreFound(t *testing.T) {
 		"`persistence.size`":                "`persistence.gone`",
 		"`barnabas_log_dir_full`":           "`barnabas_log_dir_gone`",
 		"`Log.Append`":                      "`Broker.Truncate`",
-		"`log.Log.Append`":                  "`broker.Log.Append`",
+		"`replica.Log.Append`":              "`broker.Log.Append`",
 		"`brokertest.Start(t)`":             "`brokertest.Gone(t)`",
 		"`apiTable`":                        "`goneTable`",
 		"| `TestImportsGoDown` | a row |":   "| `TestGone` | a row |",

@@ -66,7 +66,7 @@ var hashOfKey = regexp.MustCompile(`(hash :?= )((?:typ\.Hasher|memHash\w+)\(.*\)
 
 // scalePatches shrink what has no setting, and is too large for a history of minutes.
 var scalePatches = []patch{
-	{"log/internal/segment/trust.go", "const TrustPeriod = time.Minute", "const TrustPeriod = time.Second"},
+	{"log/internal/segment/read.go", "const TrustPeriod = time.Minute", "const TrustPeriod = time.Second"},
 	{"log/internal/journal/sync_notes.go", "const syncNotePause = time.Second", "const syncNotePause = 50 * time.Millisecond"},
 	{"log/internal/journal/journal.go", "cmp.Or(maxFileSize, journalMaxFileSize)", "min($0, 8<<10<<(2*d.Rand(3)))"}, // 1, 7 or 31 frames
 	// The topic "ledger" stands for a log that has more than 16 MiB behind any damage.

@@ -38,7 +38,7 @@ var bugsOfFeatures = []plantedBug{
 		"if BUG { rest.From++ }; file, err := w.save("},
 	{"applies only the first change that a disk has held up", "", "broker/replica_updates.go", "u.queue[last].after, u.queue[last].delta = image, nil",
 		"u.queue[last].after = image; if !BUG { u.queue[last].delta = nil }"},
-	{"never ends an overdue probe of a disk", "", "log/internal/datadir/probe.go", "p.IsOverdue.Store(false)", "p.IsOverdue.Store(false); if BUG { return }"},
+	{"never ends an overdue probe of a disk", "", "log/internal/datadir/health.go", "p.IsOverdue.Store(false)", "p.IsOverdue.Store(false); if BUG { return }"},
 }
 
 // bugsChosenBlindly are a later sample, whose author had seen neither the workloads nor the checkers. Its eighth bug was "drops the

@@ -61,7 +61,7 @@ var bugsOfRepairs = []plantedBug{
 
 // bugsOfSyncs let a node rely on what its disk may not have yet. Histories with blackouts show them.
 var bugsOfSyncs = []plantedBug{
-	{"acknowledges before the journal's sync", "", "log/internal/journal/write.go", "err = vfs.SyncFile(frame.handle)",
+	{"acknowledges before the journal's sync", "", "log/internal/journal/journal.go", "err = vfs.SyncFile(frame.handle)",
 		"if BUG { go vfs.SyncFile(frame.handle) } else { err = vfs.SyncFile(frame.handle) }"},
 	{"raises the high watermark before the leader's sync", "", "replication/partition.go", "reached = min(reached, durable)",
 		"if !BUG { reached = min(reached, durable) }"},
@@ -81,7 +81,7 @@ var bugsOfDamage = []plantedBug{
 	{"takes the damage of a source for a gap", "", "log/internal/replica/repair.go", "			return repair.Copy{}, nil",
 		"if BUG { return repair.Copy{Has: wanted, Next: wanted.To, AnchorOffset: wanted.To - 1, AnchorEpoch: l.EpochForOffset(wanted.To - 1), " +
 			"HighWatermark: end, Bounds: l.CompactionBounds()}, nil }; return repair.Copy{}, nil"},
-	{"repairs a copy of any size in place", "", "log/internal/repair/extent.go", "	c := extents[0]", "c := extents[0]; if BUG { return true, nil }"},
+	{"repairs a copy of any size in place", "", "log/internal/repair/install.go", "	c := extents[0]", "c := extents[0]; if BUG { return true, nil }"},
 	{"repairs only as a follower", "", "replication/repair.go", "if err != nil || p.Role() == nil {",
 		"if err != nil || p.Role() == nil || (BUG && p.Role().Leader == p.brokerID) {"},
 }
@@ -113,7 +113,7 @@ var bugsOfTransactions = []plantedBug{
 
 // bugsOfFullDisks need a disk that fills between two writes. Histories with blackouts show them.
 var bugsOfFullDisks = []plantedBug{
-	{"forgets aborted transactions on a full disk", "exactly-once", "log/internal/replay/aborts.go", "x.AddPending(t)", "if !BUG { x.AddPending(t) }"},
+	{"forgets aborted transactions on a full disk", "exactly-once", "log/internal/replay/producers.go", "x.AddPending(t)", "if !BUG { x.AddPending(t) }"},
 }
 
 // bugsOfCores are in the logic of uploads, confirmations, compaction and mirrors.

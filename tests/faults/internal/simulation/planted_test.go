@@ -56,7 +56,7 @@ var plantedBugs = []plantedBug{
 		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.producers.ReloadLocked(t.producers, t.offset); err != nil {"},
 	{"keeps the leader epochs of what was truncated", "log/internal/replica/truncate.go", "	l.files.Epochs.Load().TruncateFromEnd(t.offset)\n",
 		"	if !BUG {\n		l.files.Epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
-	{"forgets leader epochs when it is killed", "log/internal/recovery/segments.go", "		r.epochs.ReplaceRange(r.note.Epochs, r.note.LogEndOffset)\n",
+	{"forgets leader epochs when it is killed", "log/internal/recovery/load.go", "		r.epochs.ReplaceRange(r.note.Epochs, r.note.LogEndOffset)\n",
 		"		if !BUG {\n			r.epochs.ReplaceRange(r.note.Epochs, r.note.LogEndOffset)\n		}\n"},
 	{"truncates too little where logs diverge", "log/internal/replica/role.go", "		return min(own, endOffset, end)\n",
 		"		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
@@ -112,7 +112,7 @@ var plantedBugs = []plantedBug{
 		"	o, x, err := l.files.OpenForAppendLocked(s)\n	if BUG && vfs.IsDescriptorOrMemoryShortage(err) {\n		return nil\n	}\n"},
 
 	// A disk that is full for seconds.
-	{"rejects records for ever after a full disk", "log/internal/datadir/space.go", "now >= at && d.Space.tryAtMs", "!BUG && now >= at && d.Space.tryAtMs"},
+	{"rejects records for ever after a full disk", "log/internal/datadir/health.go", "now >= at && d.Space.tryAtMs", "!BUG && now >= at && d.Space.tryAtMs"},
 
 	// DeleteRecords.
 	{"does not follow after a deletion inside a batch", "log/internal/replica/append.go", "	if early.First < sourceStart ||",
