@@ -43,7 +43,7 @@
 //
 // # Damage and repair
 //
-// A start cuts off a torn tail: the end of a log that a crash has left incomplete, and that no sync has covered.
+// A start cuts off a torn tail: all that follows a place which a crash has left incomplete, and which no sync has covered.
 // Offsets whose batches the disk has changed or lost are damage. A start, a reader or the background check finds damage, and the log lists
 // it in a file. Readers wait there until [Log.Repair] has installed the batches of another replica, or [Log.AcceptLoss] has given them up.
 // A hole is damage or an accepted loss. A gap is just offsets without a batch, as compaction leaves them.

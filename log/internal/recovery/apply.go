@@ -28,7 +28,7 @@ func (r *logLoad) settleSegmentEnd(i int, rec *segmentRecovery) error {
 	switch {
 	case isHole:
 		return r.keepHole(i, e, end, rec.badBytes)
-	case e.next >= e.limit:
+	case e.next >= e.limit: // no offset is missing, so the later segments stay
 	case v == torn:
 		if err := r.cutSegments(r.segments[i+1:]); err != nil {
 			return err

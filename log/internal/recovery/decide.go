@@ -53,7 +53,8 @@ type verdict int8
 const (
 	// harmless: no record is affected.
 	harmless verdict = iota + 1
-	// torn: no sync has covered the place, so no acknowledgement relies on it. The start cuts the log off there, and keeps the bytes in a .cut file.
+	// torn: no acknowledgement relies on the place. The start cuts the log off there, with all later segments, and keeps the bytes in .cut
+	// files. Of surplusBytes, only those bytes go.
 	torn
 	// damaged: the disk has changed batches. They and all that follows stay in place, and their offsets become a hole: readers wait there, and a
 	// repair can fill it. If the hole ends the log, a new segment begins behind it, so that no offset is given out twice.
@@ -65,7 +66,7 @@ const (
 // verdicts has a row for each kind of finding, and a column for each exit. The four columns stand twice: first for a place that may have been
 // synced, then for one that was not. To change what a start does, change a cell. docs/internals/disk-format.md is checked against this table.
 var verdicts = [findingCount][2][exitCount]verdict{
-	// clean, killed, power cut, failed sync
+	//                    may be synced: clean, killed, power cut, failed sync; not synced: the same four
 	completeSegment:     {{harmless, harmless, harmless, harmless}, {harmless, harmless, harmless, harmless}},
 	surplusBytes:        {{torn, torn, torn, torn}, {torn, torn, torn, torn}},
 	badBatch:            {{damaged, damaged, damaged, damaged}, {damaged, damaged, torn, torn}},
@@ -80,7 +81,7 @@ var verdicts = [findingCount][2][exitCount]verdict{
 	segmentInTransit:    {{lost, harmless, harmless, harmless}, {lost, harmless, harmless, harmless}},
 }
 
-// decide says what a finding means after an exit. It is the only place at which a start tells a torn write from a loss.
+// decide says what a finding means after an exit. Nothing else tells a torn write from a loss; the scan only says where the batches end.
 func decide(exit Exit, f finding) verdict {
 	if f.isUnsynced {
 		return verdicts[f.kind][1][exit]

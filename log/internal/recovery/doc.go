@@ -16,8 +16,9 @@
 //
 // # 2. Decide
 //
-// The facts about one place are reduced to a [finding]: its kind, and whether it lies above the last sync. [decide] looks up the finding and
-// the exit in the table [verdicts], and does no I/O. To change what a start does, change a cell of that table.
+// [logLoad.describeEnd] and [logLoad.judge] reduce the facts about one place to a [finding]: its kind, and whether it lies above the last sync.
+// [decide] looks up the finding and the exit in the table [verdicts], and does no I/O. To change what a start does, change a cell of that
+// table. The row of [badBatch] also says whether the scan looks for intact batches behind bad bytes, in the last segment too.
 //
 // # 3. Apply
 //
@@ -26,7 +27,8 @@
 //
 // # Example: a short segment after a power cut
 //
-// The scan first restores what the journal has. Suppose that the segment still ends early, behind a whole batch.
+// The scan first restores what the journal has. Suppose that the segment still ends early. If it ends inside a batch, the results are the same,
+// but the findings are [badBatch], [badLastBatch] and [surplusBytes]. Below the recovery point, a reader may be the first to notice.
 //
 //   - If another segment follows, and nothing explains the gap, the finding is a [forbiddenGap]. Above the last sync it is torn: the later
 //     segments are cut off, and the log ends there. Otherwise it is lost: the later segments stay, and the gap becomes a hole.

@@ -62,7 +62,7 @@ func (r *logLoad) mayLackBatches(s *segment.Segment, next int64) bool {
 	return r.hasOrphanIn(s.BaseOffset, next) || (s.Size.Load() == 0 && r.GapsBelow >= 0 && next > r.gapsAllowedBelow())
 }
 
-// denseOffset returns the dense offset of the log that is being loaded.
+// denseOffset returns the DenseFrom of the log that is being loaded, also if the checkpoint has none.
 func (r *logLoad) denseOffset() int64 {
 	switch {
 	case r.HasDenseFrom:

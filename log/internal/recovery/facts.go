@@ -194,7 +194,7 @@ func (r *DirFacts) readProgress(isOutdated bool) error {
 	switch {
 	case hasFailed:
 		r.Exit = FailedSync
-	case notes == nil:
+	case notes == nil: // the file is from another boot or mount, so the page cache is lost
 		r.Exit = PowerCut
 	case isOutdated:
 		r.Exit = Killed

@@ -42,7 +42,7 @@ type logLoad struct {
 
 	// What the journal has of the log.
 	journaled       []journal.Record
-	journalEnd      int64            // the log was synced up to this offset
+	journalEnd      int64            // the log counts as synced up to this offset; see takeJournal
 	journaledEpochs map[int64]int32  // the leader epochs of the batches, by base offset
 	syncNotes       []journal.Record // the last one of each leader epoch
 
