@@ -69,6 +69,15 @@ type AbortedTxnAppender interface {
 	AppendAbortedTxn(index.AbortedTxn) error
 }
 
+// AbortedTxnList collects aborted transactions in memory.
+type AbortedTxnList []index.AbortedTxn
+
+// AppendAbortedTxn implements [AbortedTxnAppender].
+func (l *AbortedTxnList) AppendAbortedTxn(t index.AbortedTxn) error {
+	*l = append(*l, t)
+	return nil
+}
+
 // StateManager remembers the idempotent and transactional producers of one partition: their epochs, their last batches, and their
 // open transactions.
 //

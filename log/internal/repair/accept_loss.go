@@ -18,11 +18,7 @@ import (
 // [ErrRepairOutdated], and nothing has changed. After another error or a crash, the range is still damaged, and the call can be repeated.
 func (l *Target) AcceptLoss(lost segment.OffsetRange, markers []LostMarker) error {
 	defer l.begin()()
-	intact := []segment.OffsetRange{lost}
-	for _, d := range l.Files.Damage() {
-		intact = segment.WithoutRange(intact, segment.OffsetRange{From: d.From, To: d.To})
-	}
-	if len(intact) > 0 {
+	if intact := segment.SubtractDamage([]segment.Damage{{From: lost.From, To: lost.To}}, l.Files.Damage()); len(intact) > 0 {
 		return ErrRepairOutdated
 	}
 	aborted, err := l.Host.CollectAborted(l.Files.Segments(), lost.From, lost.To)
@@ -111,6 +107,7 @@ type interruptedTxn struct {
 	lastBatch int64      // the last offset of its last batch before the loss
 	sequel    txnSequel
 	sequelAt  int64 // the offset of the producer's next intact marker, or 0
+	goesOn    bool  // the producer has a batch between the loss and that marker
 }
 
 // txnSequel is what the log shows of an interrupted transaction after the lost offsets.
@@ -168,7 +165,7 @@ func (l *Target) InspectLosses(ranges []segment.OffsetRange) (all []LostRange, _
 		}
 		r := LostRange{OffsetRange: lost, MayHoldMarker: len(txns) > 0 || hasAbortIn(aborted, lost)}
 		doubts := l.doubtsOf(lost)
-		var unplaced []*interruptedTxn
+		var unplaced, joined []*interruptedTxn
 		for _, id := range slices.Sorted(maps.Keys(txns)) {
 			t := txns[id]
 			if slices.ContainsFunc(aborted, func(a index.AbortedTxn) bool {
@@ -178,18 +175,24 @@ func (l *Target) InspectLosses(ranges []segment.OffsetRange) (all []LostRange, _
 			}
 			t.marker.Offset = abortOffsetOf(aborted, id, t.lastBatch)
 			t.marker.Outcome = outcomeOf(t.sequel, t.marker.Offset, lost, doubts)
-			if t.marker.Outcome == Aborted {
+			switch {
+			case t.marker.Outcome == Aborted:
 				r.Markers = append(r.Markers, t.marker)
-			} else if t.marker.Outcome != "" && !hasMarker[txnID{id, t.lastBatch}] {
+			case hasMarker[txnID{id, t.lastBatch}]:
+			case t.marker.Outcome != "":
 				unplaced = append(unplaced, t)
+			case doubts.index && t.marker.Offset >= lost.To && (t.goesOn || lost.To-lost.From > 1):
+				// A rebuilt index may have joined a committed transaction with the next one. It counts as aborted with or without a marker,
+				// but the marker tells the operator, and lets a replica that knows the outcome decide.
+				t.marker.Outcome, joined = UnknownOutcome, append(joined, t)
 			}
 		}
 		offset := lost.From
-		for _, t := range unplaced {
+		for i, t := range append(unplaced, joined...) {
 			for slices.ContainsFunc(r.Markers, func(m LostMarker) bool { return m.Offset == offset }) {
 				offset++
 			}
-			hasMarker[txnID{t.marker.ProducerID, t.lastBatch}] = offset < lost.To
+			hasMarker[txnID{t.marker.ProducerID, t.lastBatch}] = offset < lost.To || i >= len(unplaced)
 			if offset < lost.To {
 				t.marker.Offset = offset
 				r.Markers = append(r.Markers, t.marker)
@@ -297,9 +300,6 @@ func (l *Target) txnsOpenAt(offset int64, lastPlaced map[int64]int64) (map[int64
 
 // findSequels reads the log from an offset on, until it has seen each transaction end. It also gives the markers their epochs.
 func (l *Target) findSequels(txns map[int64]*interruptedTxn, from int64) error {
-	if len(txns) == 0 {
-		return nil
-	}
 	// The live state is taken before the end of the log, so the scan covers each marker that it reflects.
 	live := map[int64]int64{}
 	for _, p := range l.Producers.ActiveProducers() {
@@ -325,10 +325,13 @@ func (l *Target) findSequels(txns map[int64]*interruptedTxn, from int64) error {
 	var buf []byte
 	see := func(_ *segment.Segment, scan *segment.Scanner) error {
 		h := &scan.Batch
-		if scan.Header.Magic < 2 || !h.IsControl() || left[h.ProducerID] == nil {
+		t := left[h.ProducerID]
+		if scan.Header.Magic < 2 || t == nil {
+			return nil
+		} else if !h.IsControl() {
+			t.goesOn = true
 			return nil
 		}
-		t := left[h.ProducerID]
 		delete(left, h.ProducerID)
 		t.sequel, t.sequelAt = meetsCommit, h.BaseOffset
 		batch, err := scan.BatchBytes(&buf)

@@ -74,13 +74,11 @@ func (r *replacement) overwrite(c extent) error {
 			return err
 		}
 	}
-	if err := s.Sync(o.File.Raw, vfs.SyncFile); err != nil {
-		return r.Files.Fail("repair", err)
+	if err = s.Sync(o.File.Raw, vfs.SyncFile); err == nil && r.Files.NeedsDirSync() {
+		err = r.Files.SyncLogDir()
 	}
-	if r.Files.NeedsDirSync() {
-		if err := r.Files.SyncLogDir(); err != nil {
-			return r.Files.Fail("repair", err)
-		}
+	if err != nil {
+		return r.Files.Fail("repair", err)
 	}
 	err = r.whileUnchanged(func() error {
 		if c.start == 0 {

@@ -3,6 +3,7 @@ package repair
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 
@@ -22,12 +23,14 @@ import (
 type producerReplay struct {
 	*replacement
 	state   *producer.StateManager
-	offset  int64              // the replay has reached it
-	aborted []index.AbortedTxn // found since the last correction
+	offset  int64                   // the replay has reached it
+	aborted producer.AbortedTxnList // found since the last correction
 	// isPartial says that the replay has passed other damage or an accepted loss. It may then add aborted transactions that the indexes
 	// lack, but knows too little to change anything else.
 	isPartial bool
 	isDoubted bool // the indexes may lack aborts, and the replay is to add them
+	// listsCopiedAborts says that the indexes have an entry for each transaction that begins before the copy and is aborted in it.
+	listsCopiedAborts bool
 	// undecided has the producers of the transactions with a batch in the copy, until the replay reaches their markers. The batch may be one
 	// that compaction had removed here, and then the entry of its abort is gone too. No snapshot shows that, because it has the transaction
 	// open in either case. If the replay ended before the marker, consumers would take the aborted records for committed ones.
@@ -37,12 +40,6 @@ type producerReplay struct {
 	hasChangedIndex bool
 	isComplete      bool  // the replay knows of all batches that the log has ever had
 	firstDamage     int64 // the offset of the first other damage that the replay has passed, or math.MaxInt64
-}
-
-// AppendAbortedTxn implements [producer.AbortedTxnAppender].
-func (p *producerReplay) AppendAbortedTxn(t index.AbortedTxn) error {
-	p.aborted = append(p.aborted, t)
-	return nil
 }
 
 // beginReplay loads the last readable snapshot at or below the replacement.
@@ -96,7 +93,7 @@ func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error
 	if !isDoubted && p.isRepeatedByNextRepair() {
 		return r.to, nil
 	}
-	p.isDoubted = isDoubted
+	p.isDoubted, p.listsCopiedAborts = isDoubted, isDoubted && r.listsItsAborts()
 	for isDone := false; err == nil && !isDone; {
 		// The batches are read without the lock, up to the next snapshot.
 		from, end := p.offset, r.Files.LogEndOffset()
@@ -122,6 +119,14 @@ func (r *replacement) correctProducers(isDoubted bool) (settled int64, err error
 		return 0, err
 	}
 	return min(max(p.openAtDamage, r.from), r.to), nil
+}
+
+// listsItsAborts reports whether the indexes have each producer's first marker in the copy, if it aborts. An empty copy stands for unread batches.
+func (r *replacement) listsItsAborts() bool {
+	aborted, err := r.Host.CollectAborted(r.Files.Segments().From(r.from), r.from, r.to)
+	return err == nil && r.size > 0 && !slices.ContainsFunc(slices.Collect(maps.Values(r.firstMarkers)), func(m copiedMarker) bool {
+		return m.isAbort && !hasAbortIn(aborted, segment.OffsetRange{From: m.offset, To: m.offset + 1})
+	})
 }
 
 // isRepeatedByNextRepair reports whether more damage follows before the next snapshot. The repair of that damage then replays the same
@@ -230,7 +235,7 @@ func (p *producerReplay) replaySegment(end int64) (*segment.Segment, error) {
 			if _, _, err := p.state.Prepare(producer.OriginReplication, &full, walk.Batch); err != nil {
 				return nil, err
 			}
-			_ = p.state.Commit(p.offset, p) // only the appender could fail
+			_ = p.state.Commit(p.offset, &p.aborted) // only the appender could fail
 			if full.IsControl() {
 				delete(p.undecided, full.ProducerID)
 			} else if full.IsTransactional() && p.from <= h.LastOffset && h.BaseOffset < p.to {
@@ -278,8 +283,9 @@ func (p *producerReplay) skipTo(s *segment.Segment, next, following int64, hasBa
 				p.openAtDamage = min(p.openAtDamage, each.TxnStartOffset)
 			}
 		}
-		// The replay forgets these transactions here. If the copy has the abort marker of one, no index gets its first offset.
-		if hasOpenTxn && p.isDoubted {
+		// The replay forgets these transactions here. If the copy has the abort marker of one, no index gets its first offset. A needless
+		// doubt would do harm: it has a right index rebuilt, and the loss of a commit marker could then only end in an abort.
+		if hasOpenTxn && p.isDoubted && (gap.From >= p.to || !p.listsCopiedAborts) {
 			if err := p.Files.DoubtAbortsIn(gap.From, gap.To); err != nil {
 				return err
 			}

@@ -69,7 +69,7 @@ func (a *abortedTxns) collect(segments segment.List, first, end int64) ([]index.
 }
 
 // rebuildTxnIndex replaces x, the transaction index of s, which has failed its check. The caller must not hold the log's lock. The result is nil
-// If the caller should read the segment's index again.
+// if the caller should read the segment's index again.
 func (a *abortedTxns) rebuildTxnIndex(s *segment.Segment, x *index.Txn) error {
 	l := a.log
 	a.replayMu.Lock()
@@ -181,13 +181,7 @@ func (a *abortedTxns) expireTxnIndexes(d segment.Damage) error {
 type txnReplay struct {
 	from    int64                  // the offset at which it has begun
 	state   *producer.StateManager // at its end
-	aborted []index.AbortedTxn
-}
-
-// AppendAbortedTxn implements [producer.AbortedTxnAppender], and writes no file.
-func (r *txnReplay) AppendAbortedTxn(t index.AbortedTxn) error {
-	r.aborted = append(r.aborted, t)
-	return nil
+	aborted producer.AbortedTxnList
 }
 
 // replayTxns follows the transactions from the last snapshot at or below the offset from, up to the offset end. It verifies the batches,
@@ -214,7 +208,7 @@ func (a *abortedTxns) replayTxns(from, end int64) (*txnReplay, error) {
 		if _, _, err := state.Prepare(producer.OriginReplication, &h, batch); err != nil {
 			return err
 		}
-		err = state.Commit(h.NextOffset(), replay)
+		err = state.Commit(h.NextOffset(), &replay.aborted)
 		state.OnHighWatermark(h.NextOffset())
 		return err
 	}
