@@ -37,7 +37,7 @@ func startRepairedTopic(t *testing.T, options ...string) *repairedTopic {
 		t.Fatal(err)
 	}
 	fixture.ProduceKB(t, r.brokers[0], "key", 10, 1)
-	r.original = r.segment(0)
+	r.original = r.batches(0)
 	return r
 }
 
@@ -53,9 +53,14 @@ func (r *repairedTopic) path(broker int) string {
 	return filepath.Join(r.log(broker).Dir(), "00000000000000000000.log")
 }
 
-func (r *repairedTopic) segment(broker int) []byte {
-	content, _ := os.ReadFile(r.path(broker))
-	return content
+// batches returns the bytes of all segments. A repair that takes its copy from several replicas may split a segment.
+func (r *repairedTopic) batches(broker int) (all []byte) {
+	paths, _ := filepath.Glob(filepath.Join(r.log(broker).Dir(), "*.log"))
+	for _, path := range paths {
+		content, _ := os.ReadFile(path)
+		all = append(all, content...)
+	}
+	return all
 }
 
 // flip changes a bit in the middle of a batch.
@@ -89,7 +94,7 @@ func (r *repairedTopic) await(broker int, state replication.RepairState, waiting
 func (r *repairedTopic) awaitIntact(broker int) {
 	r.t.Helper()
 	testkit.Eventually(r.t, "the repair", func() error {
-		if repairs := inspect.Broker(r.brokers[broker]).Replicas.Repairs(); len(repairs) > 0 || !bytes.Equal(r.segment(broker), r.original) {
+		if repairs := inspect.Broker(r.brokers[broker]).Replicas.Repairs(); len(repairs) > 0 || !bytes.Equal(r.batches(broker), r.original) {
 			return fmt.Errorf("replica %d is not as it was: %+v", broker, repairs)
 		}
 		return nil

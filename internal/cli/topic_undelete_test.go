@@ -24,7 +24,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -463,9 +462,10 @@ func TestUndeleteAsksBeforeItLosesRecords(t *testing.T) {
 	}
 	o.expect("Choose one with --id", o.run(1, "topic", "undelete", "orders"))
 	id, logs := o.deletedTopics()[0].ID, inspect.Broker(b).Parts().Logs
-	for _, k := range logs.KeptLogs() {
+	kept := logs.KeptLogs()
+	for i, k := range kept {
 		if k.TopicID.String() == id {
-			logs.DeleteKept([]*log.KeptLog{k}, false) // as a shortage of space does
+			logs.DeleteKept(kept[i:i+1], false) // as a shortage of space does
 		}
 	}
 	o.expect("on no running broker", o.run(0, "topic", "list", "--deleted"))
