@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"path"
 	"slices"
 	"time"
 
@@ -40,13 +41,19 @@ func clusterMoveLogsCommand() *command {
 			switch {
 			case err != nil:
 				return err
-			case from == "" || to == "" || from == to:
+			case from == "" || to == "" || path.Clean(from) == path.Clean(to):
 				return cmdline.Usagef("this command needs --from and --to, two directories")
 			case wait > 0 && !e.execute:
 				return cmdline.Usagef("--wait requires --execute")
 			}
+			from, to = path.Clean(from), path.Clean(to) // a shell's completion adds a slash
 			var moves []logMove
 			err = e.withAdmin(func(ctx context.Context, a *admin) error {
+				if len(topics) > 0 { // a misspelled topic would look like one that has been moved
+					if _, err := a.TopicMetadata(ctx, topics...); err != nil {
+						return err
+					}
+				}
 				dirs, err := a.LogDirs(ctx, broker)
 				if err != nil {
 					return err

@@ -508,6 +508,8 @@ func TestMoveLogs(t *testing.T) {
 	o.expect("nothing was changed", o.run(0, "cluster", "move-logs", "1", "--from", old, "--to", next))
 	o.expect("done", o.run(0, "cluster", "move-logs", "1", "--from", old, "--to", next, "-x", "-w", "1m"))
 	o.expect("nothing to move", o.run(0, "cluster", "move-logs", "1", "--from", old, "--to", next))
+	o.expect("nothing to move", o.run(0, "cluster", "move-logs", "1", "--from", old+"/", "--to", next+"/", "-t", "orders"))
+	o.expect("cannot read topic order", o.run(1, "cluster", "move-logs", "1", "--from", next, "--to", old, "-t", "order"))
 	o.run(0, "config", "set", "broker", "1", "cordoned.log.dirs="+old)
 	brokertest.AwaitMetadata(t, b)
 	o.expect("cordoned", o.run(1, "cluster", "move-logs", "1", "--from", next, "--to", old))

@@ -76,8 +76,9 @@ func (o *outcome) finish(e *session.Env, topic string, hasTimedOut bool, err err
 		err = errors.Join(err, &session.Failure{What: ops.FormatCount(o.written, "record") + " had been written before",
 			Why: ops.Plural(o.written, "line") + " " + o.writtenLinesLocked()})
 	}
-	if unknown := o.sent - o.written - o.rejected; err != nil && unknown > 0 && o.written > 0 {
-		err = errors.Join(err, &session.Failure{What: fmt.Sprintf("%d more up to line %d may have been written without an acknowledgement", unknown, o.lastSent)})
+	if unknown := o.sent - o.written - o.rejected; err != nil && unknown > 0 && (o.written > 0 || hasTimedOut) {
+		err = errors.Join(err, &session.Failure{What: fmt.Sprintf("%s up to line %d may have been written without an acknowledgement",
+			ops.FormatCount(unknown, "record"), o.lastSent)})
 	}
 	if errors.Is(err, context.Canceled) && e.Ctx.Err() != nil { // it would hide the others
 		return o.written, errors.Join(append([]error{&session.Failure{What: "interrupted"}}, session.FlattenErrors(err)[1:]...)...)
