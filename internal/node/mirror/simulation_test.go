@@ -99,7 +99,9 @@ func (m *modelLog) batchAt(offset int64) (h protocol.RecordBatch, ok bool, err e
 func (m *modelLog) add(h protocol.RecordBatch) {
 	h.Magic, h.Length = 2, protocol.BatchOverhead-protocol.BatchLogOverhead
 	m.batches, m.end = append(m.batches, h), h.NextOffset()
-	m.epochs.Assign(h.LeaderEpoch, h.BaseOffset)
+	if h.LeaderEpoch >= 0 {
+		m.epochs.AssignEntry(log.EpochEntry{Epoch: h.LeaderEpoch, StartOffset: h.BaseOffset})
+	}
 }
 
 func (m *modelLog) append(batches []byte, _ int64) error {
@@ -249,7 +251,7 @@ func (h *history) copyOffsets() {
 
 func (h *history) restartSource(elections int32) {
 	h.source.epoch += elections
-	h.source.epochs.Assign(h.source.epoch, h.source.end)
+	h.source.epochs.AssignEntry(log.EpochEntry{Epoch: h.source.epoch, StartOffset: h.source.end})
 	h.copier.reconnect()
 }
 
@@ -257,7 +259,7 @@ func (h *history) restartSource(elections int32) {
 func (h *history) failOver() error {
 	t := h.target
 	h.ownEpoch = max(h.ownEpoch, h.source.epoch) + 1000
-	t.epochs.Assign(h.ownEpoch, t.end)
+	t.epochs.AssignEntry(log.EpochEntry{Epoch: h.ownEpoch, StartOffset: t.end})
 	if h.IntN(2) == 0 {
 		t.add(protocol.RecordBatch{BaseOffset: t.end, LeaderEpoch: h.ownEpoch, Attributes: marker, RecordCount: 1, BaseSequence: -1})
 	}
